@@ -61,10 +61,33 @@ func (t *Job) StillBusy(ctx context.Context, host ft.HostID, err error) bool {
 // DescribeSecondary builds the request that describes the secondary of a generation to its host, either to create the secondary
 // or to update it. state is ft.ProtectionProtected if the secondary is already in sync.
 func (t *Job) DescribeSecondary(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
-	request, err := t.describeGuest(ctx)
+	request, err := t.DescribeWithoutQEMU(ctx, generation, state)
 	if err == nil {
-		request.Named, err = t.primary.UsesOwnNames(ctx, t.Link(generation, wire.Endpoint{}))
+		err = t.AddFromQEMU(ctx, &request, generation)
 	}
+	return request, err
+}
+
+// AddFromQEMU completes a request of DescribeWithoutQEMU with the sizes of the disks and the kind of names that their exports have.
+func (t *Job) AddFromQEMU(ctx context.Context, request *wire.CreateSecondary, generation int) error {
+	disks, err := t.primary.QEMU.DisksOf(ctx, t.Definition.Guest().Disks)
+	if err != nil {
+		return err
+	}
+	if t.Definition.InArguments() {
+		request.ImageBytes = disks[0].Bytes
+	} else {
+		for _, d := range disks {
+			request.Sizes = append(request.Sizes, d.Bytes)
+		}
+	}
+	request.Named, err = t.primary.UsesOwnNames(ctx, t.Link(generation, wire.Endpoint{}))
+	return err
+}
+
+// DescribeWithoutQEMU is the part of DescribeSecondary that sends no query to QEMU.
+func (t *Job) DescribeWithoutQEMU(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
+	request, err := t.describeGuest(ctx)
 	request.Order = t.Order
 	request.Metadata = t.Metadata.NewReplica(t.Host, generation, state == ft.ProtectionProtected)
 	for i, k := range t.Definition.Guest().Disks {
@@ -80,20 +103,12 @@ func (t *Job) DescribeSecondary(ctx context.Context, generation int, state ft.Pr
 	return request, err
 }
 
-// describeGuest fills in the parts of a wire.CreateSecondary that describe the guest: its definitions, disk sizes and shared disks.
+// describeGuest fills in the parts of a wire.CreateSecondary that describe the guest: its definitions and shared disks.
 func (t *Job) describeGuest(ctx context.Context) (request wire.CreateSecondary, err error) {
 	hv, uuid := t.Hypervisor, t.Order.GuestUUID()
-	disks, err := t.primary.QEMU.DisksOf(ctx, t.Definition.Guest().Disks)
-	if err != nil {
-		return request, err
-	}
 	if t.Definition.InArguments() {
-		request.ImageBytes = disks[0].Bytes
 		request.Definition, err = hv.DomainXML(ctx, uuid)
 		return request, err
-	}
-	for _, d := range disks {
-		request.Sizes = append(request.Sizes, d.Bytes)
 	}
 	if request.Shared, err = IdentifyShared(ctx, hv, t.Definition.Guest()); err != nil {
 		return request, err

@@ -12,6 +12,7 @@ const SweepEvery = 2 * time.Minute
 // Revision identifies the state of a guest at the moment when a check began. The zero value never counts as up to date.
 type Revision struct {
 	changes uint64
+	works   uint64 // works counts only the changes that are work.
 	at      time.Time
 }
 
@@ -31,12 +32,17 @@ func (p *Pool) Revision(now time.Time, uuid string) Revision {
 	for _, t := range w.queue {
 		w.recordWork(t.kind)
 	}
-	return Revision{changes: w.changes, at: now}
+	return Revision{changes: w.changes, works: w.works, at: now}
 }
 
 // Unchanged reports whether there was no sign of a change between an earlier revision and this one.
 func (r Revision) Unchanged(since Revision) bool {
 	return !since.at.IsZero() && r.changes == since.changes
+}
+
+// NoWorkSince is like Unchanged, but only work counts as a change. Unlike Unchanged, it stays true for a guest that is unhealthy.
+func (r Revision) NoWorkSince(since Revision) bool {
+	return !since.at.IsZero() && r.works == since.works
 }
 
 // CoveredBy reports whether the result of a check that was made at an earlier revision is still valid. That is so if the guest
@@ -49,5 +55,6 @@ func (r Revision) CoveredBy(checked Revision) bool {
 func (w *worker) recordWork(kind Kind) {
 	if kind != Upkeep && kind != Trim {
 		w.changes++
+		w.works++
 	}
 }

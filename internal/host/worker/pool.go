@@ -47,6 +47,7 @@ type worker struct {
 	end         ending    // how the guest's last process ended; see crash.go
 	breakdown   breakdown // why the guest needs a new process; see breakdown.go
 	changes     uint64    // the number of signs that the guest may have changed; see Revision
+	works       uint64    // how many of those signs were work
 
 	queue  []*turn // the running and the waiting turns, in the order of their arrival
 	runs   []run   // one for each of Pool.routines

@@ -33,6 +33,11 @@ func (c Client) QueryBlockGraph(ctx context.Context) (Graph, error) {
 	return query[Graph](ctx, c, queryGraph, nil)
 }
 
+// Equal reports whether two graphs have the same vertices and edges. QEMU lists an unchanged graph in the same order.
+func (g Graph) Equal(o Graph) bool {
+	return slices.Equal(g.Nodes, o.Nodes) && slices.Equal(g.Edges, o.Edges)
+}
+
 // Has reports whether the graph contains a vertex with the given name.
 func (g Graph) Has(node string) bool {
 	return slices.ContainsFunc(g.Nodes, func(v Vertex) bool { return v.Name == node })

@@ -88,14 +88,21 @@ func (c *Client) isLocal(dir string) bool {
 }
 
 // mountType returns the type of the file system that a directory is on, according to the text of a mount table.
-func mountType(mounts, dir string) (typ string) {
+func mountType(mounts, dir string) string {
+	typ, _ := mountOf(mounts, dir)
+	return typ
+}
+
+// mountOf is like mountType, and also returns the options of the mount.
+func mountOf(mounts, dir string) (typ string, options []string) {
 	longest := 0
 	for line := range strings.Lines(mounts) {
-		if f := strings.Fields(line); len(f) > 2 && len(f[1]) >= longest && (storageInfo{paths: f[1:2]}).isSharedPath(dir) {
+		if f := strings.Fields(line); len(f) > 3 && len(f[1]) >= longest && (storageInfo{paths: f[1:2]}).isSharedPath(dir) {
 			typ, longest = f[2], len(f[1])
+			options = strings.Split(f[3], ",")
 		}
 	}
-	return typ
+	return typ, options
 }
 
 // wasOnClusterFS returns the last result of onClusterFS for a file's directory, without blocking.

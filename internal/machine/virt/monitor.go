@@ -52,7 +52,7 @@ func (m *Monitor) Close() {
 // time.
 //
 // Two commands get special treatment: libvirt executes `cont` (see cpus.go), and an NBD server may be started on a socket that
-// the agent provides (see nodelay.go). A query that would make QEMU wait for a file server is not sent (see remotemedia.go).
+// the agent provides (see nodelay.go). A query that could make QEMU wait for a file server is not sent (see remotemedia.go).
 func (m *Monitor) QMP(ctx context.Context, command string, args, reply any) error {
 	if qmp.LooksUpEveryImage(command) {
 		if err := m.client.checkMedia(ctx, m.client.remoteMediaOf(ctx, m.uuid)); err != nil {

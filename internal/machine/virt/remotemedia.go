@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,13 +21,15 @@ import (
 	"ftagent/internal/machine/qmp"
 )
 
-// For the block statistics of a running guest, libvirt makes QEMU look up the size of every image, including an unused ISO. QEMU
-// holds the lock of the virtual CPUs meanwhile, so the guest stops for as long as the image's file server does not answer. This
-// file keeps the Client from asking for those statistics periodically if a guest has such a medium.
+// Two queries make QEMU look up the size of every image, including an unused ISO (qmp.LooksUpEveryImage). QEMU holds the lock of the
+// virtual CPUs meanwhile, so the guest stops for as long as the image's file server does not answer. This file has three rules for a
+// guest with a medium on such a server:
 //
-// Mirroring needs two queries that do the same (qmp.LooksUpEveryImage), because no others list a node's size and its dirty bitmaps.
-// So the agent asks the file server itself just before each of them, and does not send the query unless the server has answered. That
-// answer also renews the kernel's cache of the file's attributes, from which QEMU is then served: for 3 s on NFS, and for 1 s on SMB.
+//   - libvirt is not asked periodically for the guest's block statistics, for which it sends one of the queries.
+//   - Just before a query, the agent asks the server for the medium's attributes, and does not send the query unless it has answered.
+//   - A periodic query (qmp.Periodic) is sent only if the kernel has cached that answer, so that QEMU does not reach the server. NFS
+//     caches it for 3 s by default, and SMB for 1 s. No other file system is relied on. On FUSE, for example, QEMU 8.0 and later also
+//     send an ioctl, which always reaches the server.
 
 // remoteMedia returns the media in a guest's drives that depend on another machine, or may do so.
 func (c *Client) remoteMedia(ctx context.Context, f *cachedGuest) []ft.Medium {
@@ -46,15 +49,19 @@ func (c *Client) mayBeRemote(ctx context.Context, mounts, file string) bool {
 		return false
 	}
 	dir := path.Dir(file)
-	typ := mountType(mounts, file)
-	isFUSE := typ == "fuse" || strings.HasPrefix(typ, "fuse.")
-	if isFUSE || slices.Contains(clusterTypes, typ) || slices.Contains(otherNetworkTypes, typ) {
+	if hasServer(mountType(mounts, file)) {
 		return true
 	}
 	if _, wasChecked := c.clusterDirs.Load(dir); !wasChecked { // The path may lead to a file server through a symbolic link.
 		c.onClusterFS(ctx, file)
 	}
 	return !c.isLocal(dir)
+}
+
+// hasServer reports whether a type of file system depends on a server, which may be a process on this host.
+func hasServer(typ string) bool {
+	isFUSE := typ == "fuse" || strings.HasPrefix(typ, "fuse.")
+	return isFUSE || slices.Contains(clusterTypes, typ) || slices.Contains(otherNetworkTypes, typ)
 }
 
 // cached returns what the Client knows about a guest, or nil if the guest has not been listed yet.
@@ -145,22 +152,28 @@ const mediumTimeout = 1500 * time.Millisecond
 type lookUp struct {
 	deadline time.Time
 	done     chan struct{}
+	// renewed is the path, without symbolic links, of the file whose attributes were fetched. It is empty if the agent cannot see the
+	// file, and must not be read before done is closed.
+	renewed string
 }
 
 // CheckMedium returns a *qmp.StalledMediumError if the file system of a medium does not answer. Once it is known to hang, the
 // error is returned at once.
 func (c *Client) CheckMedium(ctx context.Context, file string) error {
+	_, err := c.renewAttributes(ctx, file)
+	return err
+}
+
+// renewAttributes is like CheckMedium, and also returns lookUp.renewed.
+func (c *Client) renewAttributes(ctx context.Context, file string) (renewed string, err error) {
 	if file == "" || strings.HasPrefix(file, "/dev/") {
-		return nil
+		return "", nil
 	}
-	stored, isUnderWay := c.lookUps.LoadOrStore(file, lookUp{time.Now().Add(mediumTimeout), make(chan struct{})})
-	request := stored.(lookUp)
+	stored, isUnderWay := c.lookUps.LoadOrStore(file, &lookUp{deadline: time.Now().Add(mediumTimeout), done: make(chan struct{})})
+	request := stored.(*lookUp)
 	if !isUnderWay {
 		go func() {
-			// An error is an answer too. If the agent may not see the file, a directory above it shows whether the server is up.
-			for name := file; errors.Is(c.refresh(name), fs.ErrPermission) && name != path.Dir(name); {
-				name = path.Dir(name)
-			}
+			request.renewed = c.askServer(file)
 			c.lookUps.Delete(file)
 			close(request.done)
 		}()
@@ -169,20 +182,55 @@ func (c *Client) CheckMedium(ctx context.Context, file string) error {
 	defer cancel()
 	select {
 	case <-request.done:
-		return nil
+		return request.renewed, nil
 	case <-waitCtx.Done():
-		return cmp.Or(ctx.Err(), error(&qmp.StalledMediumError{Path: file}))
+		return "", cmp.Or(ctx.Err(), error(&qmp.StalledMediumError{Path: file}))
 	}
 }
 
-// checkMedia calls CheckMedium for each of the media.
+// askServer blocks until the server of a file has answered, if only with an error. It returns the value for lookUp.renewed.
+func (c *Client) askServer(file string) (renewed string) {
+	err := c.refresh(file)
+	if err == nil {
+		renewed, _ = filepath.EvalSymlinks(file) // After an error, the cache is not relied on.
+	}
+	// If the agent may not see the file, a directory above it shows whether the server is up.
+	for name := file; errors.Is(err, fs.ErrPermission) && name != path.Dir(name); {
+		name = path.Dir(name)
+		err = c.refresh(name)
+	}
+	return renewed
+}
+
+// checkMedia returns why QEMU must not look up the media now, or nil.
 func (c *Client) checkMedia(ctx context.Context, media []ft.Medium) error {
 	for _, m := range media {
-		if err := c.CheckMedium(ctx, m.Path); err != nil {
+		renewed, err := c.renewAttributes(ctx, m.Path)
+		if err != nil {
 			return err
+		}
+		if qmp.IsPeriodic(ctx) && c.reachesServer(m, renewed) {
+			return &qmp.UncachedMediumError{Drive: m.Target}
 		}
 	}
 	return nil
+}
+
+// cachingTypes holds the file systems that answer fstat from their cache of attributes, unless they have one of uncachedOptions.
+var (
+	cachingTypes    = []string{"nfs", "nfs4", "cifs", "smb3"}
+	uncachedOptions = []string{"noac", "actimeo=0", "acregmin=0", "acregmax=0", "cache=none"}
+)
+
+// reachesServer reports whether QEMU could ask the server of a medium, although renewAttributes has just returned renewed for it.
+func (c *Client) reachesServer(m ft.Medium, renewed string) bool {
+	mounts, _ := os.ReadFile(c.mountTable) // Without the table, only statfs decides.
+	typ, options := mountOf(string(mounts), cmp.Or(renewed, m.Path))
+	disablesCache := slices.ContainsFunc(options, func(option string) bool { return slices.Contains(uncachedOptions, option) })
+	if renewed != "" && slices.Contains(cachingTypes, typ) {
+		return disablesCache
+	}
+	return m.Network || hasServer(typ) || c.wasOnClusterFS(m.Path)
 }
 
 // refreshAttributes makes the kernel fetch the attributes of a file from its server, even if it has them in its cache.

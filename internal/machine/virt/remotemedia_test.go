@@ -121,7 +121,7 @@ func TestQEMUIsNotMadeToWaitForAStalledMedium(t *testing.T) {
 		q := qmp.On(m)
 		_, drivesErr := q.QueryBlock(t.Context())
 		_, nodesErr := q.QueryNamedBlockNodes(t.Context())
-		if !qmp.IsMediumStalled(drivesErr) || !qmp.IsMediumStalled(nodesErr) || !qmp.Refused(nodesErr) {
+		if !qmp.IsWithheld(drivesErr) || !qmp.IsWithheld(nodesErr) || !qmp.Refused(nodesErr) {
 			t.Errorf("got %v and %v, want refusals that name the medium", drivesErr, nodesErr)
 		}
 		if g.commands.Load() != 0 || waiting.Load() != 1 {
@@ -136,6 +136,48 @@ func TestQEMUIsNotMadeToWaitForAStalledMedium(t *testing.T) {
 			t.Errorf("after the server has returned: %v", err)
 		}
 	})
+}
+
+func TestAPeriodicQueryIsSentOnlyIfTheKernelAnswersIt(t *testing.T) {
+	for _, tt := range []struct {
+		mount      string
+		refreshErr error
+		wantSent   bool
+	}{
+		{mount: "nfs4 rw,hard", wantSent: true},
+		{mount: "nfs rw,acregmin=1,acdirmin=0", wantSent: true},
+		{mount: "cifs rw,cache=strict,actimeo=1", wantSent: true},
+		{mount: "ext4 rw", wantSent: true},
+		{mount: "ext4 rw", refreshErr: fs.ErrNotExist, wantSent: true},
+		{mount: "nfs4 rw,sync,noac"},
+		{mount: "nfs4 rw,acregmin=0"},
+		{mount: "smb3 rw,actimeo=0"},
+		{mount: "cifs rw,acregmax=0,acdirmax=1"},
+		{mount: "nfs4 rw,hard", refreshErr: fs.ErrPermission},
+		{mount: "ceph rw"},
+		{mount: "fuse.sshfs rw"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := startOnFileServer(t)
+			table := "source " + filepath.Dir(g.iso) + " " + tt.mount + " 0 0\n"
+			if err := errors.Join(os.WriteFile(g.mountTable, []byte(table), 0o600), os.WriteFile(g.iso, nil, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			g.refresh = func(string) error { return tt.refreshErr }
+			m, err := g.OpenMonitor(t.Context(), uuidN(1))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer m.Close()
+			_, err = qmp.On(m).QueryNamedBlockNodes(qmp.Periodic(t.Context()))
+			if isSent := g.commands.Load() == 1; isSent != tt.wantSent || qmp.IsWithheld(err) == tt.wantSent {
+				t.Errorf("%+v: sent: %v, error: %v", tt, isSent, err)
+			}
+			if _, err := qmp.On(m).QueryNamedBlockNodes(t.Context()); err != nil {
+				t.Errorf("%+v: a query that is not periodic: %v", tt, err)
+			}
+		})
+	}
 }
 
 func TestAnEnlargedDiskIsMeasuredOnceDespiteARemoteMedium(t *testing.T) {

@@ -67,13 +67,17 @@ func (w *World) Engine(t *testing.T, at ft.HostID, change ...func(*mirror.Option
 	a.Receive = func(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 		return w.receive(ctx, t, a, at, r)
 	}
+	files := host.Files{Data: &h.disk, Run: &h.disk, BootID: "1"}
+	if w.KeepsRecords {
+		files.Stat = h.Stat
+	}
 	_, err := host.New(time.Now(), host.Options{
 		Name: at, Libvirt: &a.libvirt, Metadata: h, Relay: h.Relay(), Kernel: around, Local: around, Peers: around, Leader: around,
 		Settings: host.Settings{
 			Settings: protect.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second},
 			Address:  h.Address, Bridge: "br-colo", PortFirst: 49300, PortLast: 49399,
 		},
-		Files: host.Files{Data: &h.disk, Run: &h.disk, BootID: "1"},
+		Files: files,
 		TLS:   host.TLS{Identity: func() (string, error) { return "CN=" + string(at), nil }},
 		Tap: func(v any) {
 			around.tap(v)

@@ -75,6 +75,22 @@ func (surroundings) Medium(context.Context, ft.HostID, wire.MediumRequest) (wire
 	return wire.MediumPart{}, nil
 }
 
+func (surroundings) AgentIsUp(ft.HostID) bool { return true }
+
+func (s surroundings) RotateRecent(ctx context.Context, at ft.HostID, r wire.RecentRequest) (wire.RecentAnswer, error) {
+	return s.newestOn(at).RotateRecent(ctx, r)
+}
+
+func (s surroundings) LogAttestation(ctx context.Context, at ft.HostID, r wire.AttestationRequest) (wire.LogAttestation, error) {
+	return s.newestOn(at).LogAttestation(ctx, r)
+}
+
+func (s surroundings) newestOn(at ft.HostID) *Agent {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	return s.Hosts[at].newest
+}
+
 func (s surroundings) Silent(_ context.Context, at ft.HostID) bool {
 	return s.World.Silent[at] || s.a.watch.Silent != nil && s.a.watch.Silent()
 }

@@ -61,6 +61,8 @@ type World struct {
 	Silent  map[ft.HostID]bool
 	Severed []string
 	Holder  ft.HostID // the host that p's QEMU waits for when it hangs
+	// KeepsRecords gives the agents that are created from now on shutdown records, activity logs and rounds of recent writes.
+	KeepsRecords bool
 }
 
 // Host is a libvirt that implements Hypervisor.

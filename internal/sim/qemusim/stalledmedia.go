@@ -8,10 +8,16 @@ import (
 	"ftagent/internal/machine/qmp"
 )
 
-// This file simulates a medium whose file server does not answer.
+// This file simulates media on file servers.
 
-// stalledPrefix precedes the path of such a medium in a further key of Host.Files.
-const stalledPrefix = "stalled:"
+// These prefixes precede the path of a medium in a further key of Host.Files.
+const (
+	stalledPrefix  = "stalled:"  // its file server does not answer
+	uncachedPrefix = "uncached:" // each look-up reaches its file server
+)
+
+// MountUncached puts a medium on a mount without a cache of attributes, for this host. The world must be locked.
+func (h *Host) MountUncached(file string) { h.Files[uncachedPrefix+file] = "" }
 
 // StallMedium stops the file server of a medium, for this host. The function that it returns starts the server again. The world
 // must be locked for both.
@@ -46,11 +52,28 @@ func (q *QEMU) checkOpenMedia(command string) error {
 	return q.host.checkMedia(q.host.domains[q.uuid].Live.Media...)
 }
 
-// QMP runs a monitor command. Like the agent's libvirt client, it keeps back a query that would wait for a file server.
+// checkCached returns an error if a look-up of one of the process's media would reach a file server.
+func (q *QEMU) checkCached() error {
+	if q.host == nil || q.ended() {
+		return nil
+	}
+	for _, m := range q.host.domains[q.uuid].Live.Media {
+		if _, isUncached := q.host.Files[uncachedPrefix+m.Path]; isUncached {
+			return &qmp.UncachedMediumError{Drive: m.Target}
+		}
+	}
+	return nil
+}
+
+// QMP runs a monitor command. Like the agent's libvirt client, it withholds a query that would wait for a file server, and a periodic
+// one that would reach such a server.
 func (s *Session) QMP(ctx context.Context, command string, args, reply any) error {
 	if qmp.LooksUpEveryImage(command) {
 		s.w.mu.Lock()
 		err := s.checkOpenMedia(command)
+		if err == nil && qmp.IsPeriodic(ctx) {
+			err = s.checkCached()
+		}
 		s.w.mu.Unlock()
 		if err != nil {
 			return err

@@ -11,7 +11,7 @@ import (
 	"ftagent/internal/host/worker"
 )
 
-// A full update of a replica sends QEMU about a dozen queries, whose answers change only together with an event. So while a
+// A full update of a replica sends QEMU several queries, whose answers change only together with an event. So while a
 // guest has had no event, the agent skips the update and checks only what can change silently: the guest's definitions (virsh
 // attach-disk --config), its media, and requests from the hosts of its replicas.
 

@@ -3,7 +3,6 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"time"
 
@@ -45,7 +44,7 @@ func (d *Driver) followDefinition(ctx context.Context, g ft.Guest) time.Duration
 	if clock.Sleep(ctx, protect.PollEvery) != nil { // libvirt reports a device change before it has updated the persistent definition, so wait a moment.
 		return 0
 	}
-	err := d.updateDespiteMedia(ctx, g)
+	err := d.updateIfChanged(ctx, g)
 	if ctx.Err() != nil || err != nil && worker.Postponed(err) == nil {
 		return protect.WatchEvery
 	}
@@ -64,7 +63,7 @@ func (d *Driver) followDefinition(ctx context.Context, g ft.Guest) time.Duration
 			u.behindReason = err.Error()
 		}
 	})
-	if err := d.rotateIfWritten(ctx, g.UUID); err != nil {
+	if err := d.rotateIfWritten(qmp.Periodic(ctx), g.UUID); err != nil {
 		d.Log.Debug().Err(err).Str("guest", g.Name).Msg("the bitmaps could not be rotated: trying again")
 	}
 	switch {
@@ -74,33 +73,6 @@ func (d *Driver) followDefinition(ctx context.Context, g ft.Guest) time.Duration
 		return budget.Every
 	}
 	return d.Workers.PollInterval(updateEvery)
-}
-
-// updatedDigest is a guest's definitionDigest at its last successful update. It may have been read just after that update, so it
-// must not decide whether the next one is needed.
-type updatedDigest [sha256.Size]byte
-
-// updateDespiteMedia is like updateIfChanged. No update succeeds while the file server of a medium hangs, but that is an error only
-// if the guest has changed since the last one.
-func (d *Driver) updateDespiteMedia(ctx context.Context, g ft.Guest) error {
-	err := d.updateIfChanged(ctx, g)
-	if err != nil && !qmp.IsMediumStalled(err) {
-		return err
-	}
-	digest := memoryOf(d.Workers, g.UUID).updateBasis.Get().digest
-	if digest == (updatedDigest{}) {
-		ctx, cancel := clock.WithTimeout(ctx, protect.CleanupTimeout)
-		defer cancel()
-		var digestErr error
-		if digest, digestErr = d.definitionDigest(ctx, g.UUID); digestErr != nil {
-			return err
-		}
-	}
-	if err != nil && digest != worker.Recall[updatedDigest](d.Workers, g.UUID) {
-		return err
-	}
-	worker.Remember(d.Workers, g.UUID, updatedDigest(digest))
-	return nil
 }
 
 // changeUpdates modifies the guest's update results. It first discards results that belong to another generation.

@@ -94,10 +94,19 @@ func (d *Driver) orderFor(ref wire.SecondaryRef) ft.Order {
 // Describe builds the request that creates or updates the replica of a generation. state says whether the replica is being
 // filled or is in sync.
 func (j *Job) Describe(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
+	req, err := j.describeDefinition(ctx, generation, state)
+	if err == nil {
+		err = j.AddFromQEMU(ctx, &req, generation)
+	}
+	return req, err
+}
+
+// describeDefinition is the part of Describe that sends no query to QEMU.
+func (j *Job) describeDefinition(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
 	if err := checkTLS(j.Definition.Guest(), j.Host, j.driver.Identity != nil); err != nil {
 		return wire.CreateSecondary{}, err
 	}
-	req, err := j.DescribeSecondary(ctx, generation, state)
+	req, err := j.DescribeWithoutQEMU(ctx, generation, state)
 	// A replica's image has no backing file, so it must itself have the encryption of one.
 	if err == nil && j.Definition.Guest().Encrypted() {
 		req.Definition, err = j.Hypervisor.Flattened(req.Definition)

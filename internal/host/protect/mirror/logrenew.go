@@ -67,6 +67,7 @@ func (l *logging) renew(ctx context.Context, j *Job) error {
 	l.policy.Renewed()
 	l.reported = ft.LogStatus{}
 	l.lastErr = nil
+	l.gaveUpAt = worker.Revision{}
 	return nil
 }
 

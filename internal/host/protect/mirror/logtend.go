@@ -43,6 +43,8 @@ type keptLog struct {
 	// lastErr is the last failure. No new log begins before retryAt.
 	lastErr error
 	retryAt time.Time
+	// gaveUpAt is the guest's revision when its log last failed or was bypassed. It is zero once a new log has begun.
+	gaveUpAt worker.Revision
 	// faultyLogID is the ID of the last log whose disk failed.
 	faultyLogID string
 	// agentsUpAt is the last time at which the agents on all replica hosts were online.
@@ -129,6 +131,7 @@ func (l *logging) fail(ctx context.Context, err error) {
 		l.Log.Info().Str("guest", l.guest.Name).AnErr("why", err).Msg("the guest has no activity log: after a crash its disks would be compared in full")
 	}
 	l.lastErr = err
+	l.gaveUpAt = l.Workers.Revision(clock.Now(ctx), l.guest.UUID)
 	l.retryAt = clock.Now(ctx).Add(logRetryDelay)
 	l.reported = ft.LogStatus{Off: err.Error()}
 }
@@ -151,6 +154,9 @@ func (l *logging) tend(ctx context.Context) error {
 		l.agentsUpAt = clock.Now(ctx)
 	}
 	step := l.policy.Next(l.logMode(l.guest), activitylog.Sample{At: clock.Now(ctx), Status: answer.Status, Usage: answer.Usage, Counters: l.record.Counters})
+	if step == activitylog.Bypass {
+		l.gaveUpAt = l.Workers.Revision(clock.Now(ctx), l.guest.UUID)
+	}
 	if obstacle := l.checkMayLog(ctx, step); obstacle != nil {
 		return l.end(ctx, obstacle.Error())
 	}
@@ -161,7 +167,7 @@ func (l *logging) tend(ctx context.Context) error {
 		return nil
 	}
 	if step == activitylog.Renew {
-		err = l.withExclusiveJob(ctx, l.renew)
+		err = l.tryRenew(ctx)
 	}
 	if l.status.State != activity.Complete || qmp.Refused(err) {
 		return err
@@ -173,6 +179,21 @@ func (l *logging) tend(ctx context.Context) error {
 		l.Log.Debug().Err(err).Str("guest", l.guest.Name).Msg("the activity log could not be maintained: trying again")
 	}
 	return nil
+}
+
+// tryRenew begins or renews the log. A renewal is periodic, and so is another attempt to begin a log while nothing has been done to
+// the guest. A log whose renewal is withheld stays complete, and only grows.
+func (l *logging) tryRenew(ctx context.Context) error {
+	isComplete := l.status.State == activity.Complete
+	if isComplete || l.Workers.Revision(clock.Now(ctx), l.guest.UUID).NoWorkSince(l.gaveUpAt) {
+		ctx = qmp.Periodic(ctx)
+	}
+	err := l.withExclusiveJob(ctx, l.renew)
+	if isComplete && qmp.IsWithheld(err) {
+		l.policy.PutOff()
+		return nil
+	}
+	return err
 }
 
 // checkMayLog returns why the guest must have neither an activity log nor guards now, or nil if it may have them.

@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/protect"
 )
 
 // Methods for the external tests.
@@ -19,4 +20,11 @@ func (r *Replicas) Restart(ctx context.Context, g ft.Guest, ownNames bool) (at w
 		return err
 	})
 	return at, err
+}
+
+// PollFacts refreshes the facts about a guest's process, as a probe does that has found the given method.
+func (d *Driver) PollFacts(ctx context.Context, q protect.QEMU, uuid string, method ft.Method) (files []string, err error) {
+	g, err := relayRecord(ctx, d.Relay, uuid)
+	d.processes.poll(ctx, q, &g, method)
+	return filesIn(d.processes.of(uuid).layouts), err
 }

@@ -237,6 +237,10 @@ func (j *Job) unreplicatedDisk(disks []datapath.Disk) string {
 
 // CheckSameDisks refuses the replica as outdated if it is not receiving the writes to one of its disks.
 func (j *Job) CheckSameDisks(ctx context.Context) error {
+	copied := except(j.targets(), j.Metadata.Replication.NotCopied(j.targets()))
+	if relayed, err := datapath.AllRelayed(ctx, j.primary.QEMU, copied); err != nil || relayed {
+		return err
+	}
 	disks, err := datapath.Observe(ctx, j.primary.QEMU, j.Definition.Guest().Disks)
 	if disk := j.unreplicatedDisk(disks); disk != "" {
 		return protect.Refuse(ft.RefusedOutdated, "its disk %s was detached and attached again, and its replica still has the old disk", disk)

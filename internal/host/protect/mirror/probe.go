@@ -31,6 +31,7 @@ type probe struct {
 	health health
 
 	tracking      tracking
+	bitmapChecks  map[int]bitmapCheck // bitmapChecks has the last check for each outdated replica, by generation.
 	path          watchedPath
 	heartbeats    watchedHeartbeats
 	stateRevision worker.Revision // stateRevision is the guest's revision when QEMU was last asked for its run state.
@@ -177,13 +178,10 @@ func (p *probe) Poll(ctx context.Context, s protect.Session) error {
 		p.refreshTracking(ctx, protect.On(s))
 		return nil
 	}
-	describeCtx, cancel := clock.WithTimeout(ctx, protect.QueryTimeout) // The relay may have used up the first timeout.
+	graphCtx, cancel := clock.WithTimeout(ctx, protect.QueryTimeout) // The relay may have used up the first timeout.
 	defer cancel()
-	attachment, err := datapath.Describe(describeCtx, protect.On(s), nil)
-	if qmp.IsMediumStalled(err) { // QEMU has answered the poll, so it must not count as hanging.
-		return nil
-	}
-	if err == nil && attachment.Secret == "" { // This process was started while the relay was down, so it does not use the relay and its writes do not wait.
+	usesRelay, err := datapath.UsesRelay(graphCtx, protect.On(s))
+	if err == nil && !usesRelay { // This process was started while the relay was down, so it does not use the relay and its writes do not wait.
 		p.health.relayRecord = &relay.Guest{}
 		p.health.relayDownSince = time.Time{}
 	}

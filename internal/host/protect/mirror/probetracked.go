@@ -8,6 +8,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
+	"ftagent/internal/machine/qmp"
 )
 
 // tracking says whether the guest's changes since an outdated replica are known. An outdated replica has stopped receiving
@@ -20,6 +22,14 @@ type tracking struct {
 	nextCheckAt time.Time   // nextCheckAt is when to check again.
 }
 
+// bitmapCheck is the result of a check whether QEMU has the bitmaps for an outdated replica. That can change only with the block
+// graph, or through work on the guest.
+type bitmapCheck struct {
+	found    bool
+	graph    qmp.Graph
+	revision worker.Revision
+}
+
 const trackingEvery = 5 * time.Second
 
 // refreshTracking updates p.tracking. It sends no query to QEMU while the guest has no outdated replica to catch up.
@@ -30,7 +40,7 @@ func (p *probe) refreshTracking(ctx context.Context, q protect.QEMU) {
 	case isRelayedPrimary(meta) && meta.Replication.HasSet():
 		p.refreshSetTracking(ctx, q, meta.Replication.Replicas().Where(func(r ft.Replica) bool { return r.Outdated }))
 	case meta == nil || !meta.State().Standalone(): // The guest is not waiting for a replica.
-		p.tracking = tracking{}
+		p.tracking, p.bitmapChecks = tracking{}, nil
 	case meta.Replication.Peer.Host == "": // The guest has had no replica since its failover.
 		p.tracking = tracking{known: memoryOf(p.Workers, p.UUID).formerPrimaryImages.Get().appliesTo(*meta.Replication)}
 	case !now.Before(p.tracking.nextCheckAt) && !p.Held():
@@ -41,7 +51,7 @@ func (p *probe) refreshTracking(ctx context.Context, q protect.QEMU) {
 // refreshSetTracking updates p.tracking for the outdated members of a replica set.
 func (p *probe) refreshSetTracking(ctx context.Context, q protect.QEMU, outdated ft.Replicas) {
 	if outdated == nil {
-		p.tracking = tracking{}
+		p.tracking, p.bitmapChecks = tracking{}, nil
 	}
 	if now := clock.Now(ctx); outdated != nil && !now.Before(p.tracking.nextCheckAt) && !p.Held() {
 		p.tracking = tracking{nextCheckAt: now.Add(trackingEvery)}
@@ -69,14 +79,36 @@ func (p *probe) hasChanges(ctx context.Context, q protect.QEMU, generation int) 
 	}
 	ctx, cancel := clock.WithTimeout(ctx, protect.QueryTimeout)
 	defer cancel()
-	doc, err := p.Hypervisor.RunningXML(ctx, p.UUID)
+	revision := p.Workers.Revision(clock.Now(ctx), p.UUID)
+	graph, err := q.Graph(ctx)
 	if err != nil {
 		return false
+	}
+	last := p.bitmapChecks[generation]
+	if revision.NoWorkSince(last.revision) && graph.Equal(last.graph) {
+		ctx = qmp.Periodic(ctx)
+	}
+	found, err := p.hasBitmaps(ctx, q, generation)
+	if err != nil {
+		return qmp.IsWithheld(err) && last.found
+	}
+	if p.bitmapChecks == nil {
+		p.bitmapChecks = map[int]bitmapCheck{}
+	}
+	p.bitmapChecks[generation] = bitmapCheck{found: found, graph: graph.Graph, revision: revision}
+	return found
+}
+
+// hasBitmaps reports whether QEMU has recorded the changes to all disks since the replica of a generation.
+func (p *probe) hasBitmaps(ctx context.Context, q protect.QEMU, generation int) (bool, error) {
+	doc, err := p.Hypervisor.RunningXML(ctx, p.UUID)
+	if err != nil {
+		return false, err
 	}
 	def, err := p.Hypervisor.ReadSpec(doc)
 	if err != nil {
-		return false
+		return false, err
 	}
 	_, known, err := datapath.Changed(ctx, q, def.Guest().Disks, generation)
-	return err == nil && known
+	return known, err
 }

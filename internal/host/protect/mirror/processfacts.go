@@ -30,6 +30,8 @@ type processFacts struct {
 	// layouts has the files of each disk at the last check. It is nil if not all disks used the relay, or if they may have
 	// changed.
 	layouts         map[string]datapath.Layout
+	graph           qmp.Graph              // graph is the block graph from which layouts was read.
+	diskBytes       map[string]uint64      // diskBytes has the relay's disks and their sizes at that time.
 	fileStats       map[string]ft.FileStat // fileStats has the stats of those files at that check, as far as the agent can see them.
 	checkedAt       time.Time              // checkedAt is the time of that check. Zero means that another check is due.
 	queriedRevision worker.Revision        // queriedRevision is the guest's revision, which changes with each event, when QEMU was last queried.
@@ -130,11 +132,21 @@ func (p *processFacts) queryQEMU(ctx context.Context, q protect.QEMU, g relay.Gu
 	if err != nil {
 		return err
 	}
-	layouts, err := datapath.RelayedLayouts(ctx, q, slices.Sorted(maps.Keys(g.Disks)))
-	if qmp.IsMediumStalled(err) { // The last layouts stay, so that the guest keeps its replicas if it is restarted.
+	graph, err := q.Graph(ctx)
+	if err != nil {
+		return err
+	}
+	// With the same graph and sizes, a layout can only have gained or lost a checkpoint. If a new one is missed, the disks are compared
+	// after the next start.
+	if p.layouts != nil && graph.Equal(p.graph) && maps.Equal(g.Disks, p.diskBytes) {
+		ctx = qmp.Periodic(ctx)
+	}
+	layouts, err := datapath.RelayedLayoutsIn(ctx, q, graph, slices.Sorted(maps.Keys(g.Disks)))
+	if qmp.IsWithheld(err) { // The last layouts stay, so that the guest keeps its replicas if it is restarted.
 		return nil
 	}
 	p.layouts = layouts
+	p.graph, p.diskBytes = graph.Graph, g.Disks
 	return err
 }
 

@@ -45,7 +45,7 @@ func (i guestImages) atOffset(offset int64) wire.OwnImages {
 // deletes the bitmaps before them. Otherwise it begins new periods where they are needed, and returns them.
 func (d *Driver) RotateRecent(ctx context.Context, req wire.RecentRequest) (answer wire.RecentAnswer, err error) {
 	replicas := d.Replicas
-	err = replicas.Workers.Do(ctx, req.UUID, worker.Upkeep, func(ctx context.Context) error {
+	err = replicas.Workers.Do(qmp.Periodic(ctx), req.UUID, worker.Upkeep, func(ctx context.Context) error {
 		if _, err := replicas.replicaOf(ctx, req.SecondaryRef); err != nil {
 			return err
 		}

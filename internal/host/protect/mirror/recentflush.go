@@ -49,7 +49,7 @@ func requiresReplica(g ft.Guest) bool { return runsProtected(g) && g.Pair.Replic
 func (d *Driver) flushRecent(ctx context.Context, g ft.Guest) time.Duration {
 	next := roundEvery
 	for _, r := range g.Pair.Replication.Replicas().Current() {
-		if err := (&round{Driver: d, guest: g, replica: r}).run(ctx); err != nil {
+		if err := (&round{Driver: d, guest: g, replica: r}).run(qmp.Periodic(ctx)); err != nil {
 			d.Log.Debug().Err(err).Str("guest", g.Name).Msg("the replica's record of recent writes could not be cleared: trying again")
 			next = updateEvery
 		}

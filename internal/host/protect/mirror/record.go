@@ -189,8 +189,7 @@ func (d *Driver) repair(ctx context.Context, g ft.Guest) error {
 // usesRelay reports whether a guest's QEMU has a connection to the relay.
 func (d *Driver) usesRelay(ctx context.Context, uuid string) (uses bool, err error) {
 	err = protect.UnlessBlocked(ctx, d.Hypervisor, uuid, func(q protect.QEMU) error {
-		attachment, err := datapath.Describe(ctx, q, nil)
-		uses = attachment.Secret != ""
+		uses, err = datapath.UsesRelay(ctx, q)
 		return err
 	})
 	return uses, err

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
@@ -15,12 +17,13 @@ import (
 
 const installerImage = "/nas/installer.iso"
 
+func addInstaller(p, x *protecttest.Host) {
+	p.Files[installerImage], x.Files[installerImage] = qemusim.Large, qemusim.Large
+}
+
 func withInstaller(t *testing.T, test func(replicated)) {
 	t.Helper()
-	before := func(p, x *protecttest.Host) {
-		p.Files[installerImage], x.Files[installerImage] = qemusim.Large, qemusim.Large
-	}
-	onReplicated(t, withMedia(ft.Medium{Target: "hdc", Path: installerImage, Drive: true}), before, test)
+	onReplicated(t, withMedia(ft.Medium{Target: "hdc", Path: installerImage, Drive: true}), addInstaller, test)
 }
 
 func TestAStalledMediumStopsNeitherTheGuestNorItsReplica(t *testing.T) {
@@ -81,4 +84,40 @@ func TestQEMUHangsIfItLooksUpAStalledMedium(t *testing.T) {
 			t.Errorf("got %v, want no answer", err)
 		}
 	})
+}
+
+// A new agent does not know yet whether a resize is in progress, during which the guest must stay paused.
+func TestAStalledMediumDoesNotKeepAGuestPaused(t *testing.T) {
+	for name, tt := range map[string]struct{ hasThreads, isGrowing bool }{
+		"an ordinary guest":  {},
+		"with an I/O thread": {hasThreads: true},
+		"during a resize":    {isGrowing: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := withMedia(ft.Medium{Target: "hdc", Path: installerImage, Drive: true})
+			d.Threads = tt.hasThreads
+			onReplicated(t, d, addInstaller, func(r replicated) {
+				ctx := r.t.Context()
+				session, err := r.p.OpenSession(ctx, protecttest.GuestUUID)
+				if err != nil {
+					r.t.Fatal(err)
+				}
+				defer session.Close()
+				err = protect.On(session).Stop(ctx)
+				if err == nil && tt.isGrowing {
+					err = datapath.Growth{Disk: "vda", Bytes: 1 << 40}.Begin(ctx, protect.On(session))
+				}
+				if err != nil {
+					r.t.Fatal(err)
+				}
+				r.Lock()
+				r.p.StallMedium(installerImage)
+				r.Unlock()
+				_, err = r.Engine(r.t, "p").Resume(ctx, r.p.Described(r.t), session)
+				if runs := r.Primary().Run == "running"; runs == tt.isGrowing || qmp.IsWithheld(err) != tt.isGrowing {
+					r.t.Errorf("the guest runs: %v (%v)", runs, err)
+				}
+			})
+		})
+	}
 }

@@ -29,9 +29,10 @@ type trims struct {
 	mark          writeMark // mark is the guest's count of writes when it was last seen to have written or changed.
 	changedAt     time.Time // changedAt is when the guest was last seen to have written or changed.
 	serverStopped bool      // serverStopped means that no replay has left QEMU's NBD server running.
+	suspended     bool      // suspended means that a medium in one of the guest's drives has prevented the last check.
 }
 
-// unwrittenPeriod is how long the discards of a guest that is not writing may wait.
+// unwrittenPeriod is how long the discards of a guest that is not writing may wait. Suspended checks are tried this often too.
 const unwrittenPeriod = 20 * time.Second
 
 // replayTimeout limits one replay of discards, which includes a possibly long flush.
@@ -65,6 +66,10 @@ func (p *probe) tendTrims(ctx context.Context, s protect.Session) error {
 	state.mark = writeMark{} // Clear the mark until this check has succeeded, so that after a failure the next checks come soon.
 	return p.Workers.Try(ctx, p.UUID, worker.Trim, func(ctx context.Context) error {
 		err := p.trim(ctx, s)
+		if state.suspended && qmp.IsWithheld(err) { // That has been logged.
+			return nil
+		}
+		state.suspended = qmp.IsWithheld(err)
 		if err == nil && !slices.ContainsFunc(state.disks, (*trim.Disk).Unsettled) {
 			state.mark = mark
 		}
@@ -82,7 +87,7 @@ func (p *probe) trimInterval(ctx context.Context) time.Duration {
 		state.mark = mark
 		state.changedAt = clock.Now(ctx)
 	}
-	if state.checkedAt.Sub(state.changedAt) >= 3*period {
+	if state.suspended || state.checkedAt.Sub(state.changedAt) >= 3*period {
 		return unwrittenPeriod
 	}
 	return period - protect.WatchEvery
@@ -100,7 +105,7 @@ func (p *probe) trim(ctx context.Context, s protect.Session) error {
 		}
 	}
 	for _, d := range state.disks {
-		if err := d.NextPeriod(queryCtx, protect.On(s)); err != nil && !errors.Is(err, trim.ErrReplaced) {
+		if err := d.NextPeriod(qmp.Periodic(queryCtx), protect.On(s)); err != nil && !errors.Is(err, trim.ErrReplaced) {
 			return err
 		}
 	}

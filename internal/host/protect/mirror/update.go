@@ -132,7 +132,7 @@ func (j *Job) SendDefinition(ctx context.Context) error {
 
 // sendDefinitionTo sends the guest's definition to one replica's host, unless that host already has it.
 func (j *Job) sendDefinitionTo(ctx context.Context, r ft.Replica) error {
-	req, err := j.Describe(ctx, r.Generation, ft.ProtectionProtected)
+	req, err := j.describeDefinition(ctx, r.Generation, ft.ProtectionProtected)
 	if err != nil {
 		return err
 	}
@@ -145,6 +145,9 @@ func (j *Job) sendDefinitionTo(ctx context.Context, r ft.Replica) error {
 	maps.Copy(sent, memoryOf(j.Workers, j.Order.GuestUUID()).sentDefinitions.Get())
 	if sent[r.Host] == fingerprint {
 		return nil
+	}
+	if err := j.AddFromQEMU(ctx, &req, r.Generation); err != nil {
+		return err
 	}
 	requestCtx, cancel := clock.WithTimeout(ctx, RestartWithin)
 	defer cancel()

@@ -140,6 +140,9 @@ func (p *Policy) Renewed() {
 	p.last.Usage.Warm = p.last.Usage.Written
 }
 
+// PutOff records that a renewal was not possible. The next one is due as if this one had taken place.
+func (p *Policy) PutOff() { p.renewedAt = p.last.At }
+
 // ToDisarm returns the extents that are worth disarming: those that have had a second miss, and those ahead of a sequential
 // writer. It returns nil while disarming has used more than its share of the time.
 func (p *Policy) ToDisarm() activity.Extents {

@@ -124,6 +124,28 @@ func AllInState(disks []Disk, s State) bool {
 	return !slices.ContainsFunc(disks, func(d Disk) bool { return d.State != s })
 }
 
+// AllRelayed reports whether the named disks are all Relayed. Unlike Observe, it does not make QEMU look up any image.
+func AllRelayed(ctx context.Context, q protect.QEMU, disks []string) (bool, error) {
+	g, err := q.Graph(ctx)
+	if err != nil {
+		return false, err
+	}
+	dataPath, err := pathIn(ctx, q, g)
+	return err == nil && dataPath.Bypassed == nil && len(relayedImages(g, disks)) == len(disks), err
+}
+
+// relayedImages returns libvirt's node for each of the named disks. It returns nil unless the graph shows all of them as Relayed.
+func relayedImages(g protect.Graph, disks []string) (images []string) {
+	for _, disk := range disks {
+		state, image := stateOf(g, disk, topPrefix+disk)
+		if state != Relayed || !g.HasDrive(topPrefix+disk) {
+			return nil
+		}
+		images = append(images, image)
+	}
+	return images
+}
+
 // observe is Observe that also returns the block graph from which it derived the states.
 func observe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) ([]Disk, protect.Graph, error) {
 	drives, err := q.QueryBlock(ctx)
@@ -223,12 +245,22 @@ func Describe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (relay.A
 	}
 	nodes, err := q.QueryNamedBlockNodes(ctx)
 	for _, n := range nodes {
-		isConnection := strings.HasPrefix(n.Name, relayPrefix) || strings.HasPrefix(n.Name, solePrefix)
-		if u, parseErr := url.Parse(n.File); parseErr == nil && isConnection { // nbd://address:port/secret/disk
+		if u, parseErr := url.Parse(n.File); parseErr == nil && isConnection(n.Name) { // nbd://address:port/secret/disk
 			attachment.Secret, _, _ = strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
 		}
 	}
 	return attachment, err
+}
+
+// UsesRelay reports whether QEMU has a connection to the relay.
+func UsesRelay(ctx context.Context, q protect.QEMU) (bool, error) {
+	g, err := q.Graph(ctx)
+	return slices.ContainsFunc(g.Nodes, func(n qmp.Vertex) bool { return isConnection(n.Name) }), err
+}
+
+// isConnection reports whether a node is a connection to the relay.
+func isConnection(node string) bool {
+	return strings.HasPrefix(node, relayPrefix) || strings.HasPrefix(node, solePrefix)
 }
 
 // processThreadID returns the ID of a thread that lives as long as the QEMU process. It uses the thread of the first virtual CPU, which

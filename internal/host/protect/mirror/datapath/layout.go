@@ -42,14 +42,18 @@ func Layouts(ctx context.Context, q protect.QEMU, images []string) ([]Layout, er
 // disks are Relayed.
 func RelayedLayouts(ctx context.Context, q protect.QEMU, disks []string) (map[string]Layout, error) {
 	g, err := q.Graph(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return RelayedLayoutsIn(ctx, q, g, disks)
+}
+
+// RelayedLayoutsIn is RelayedLayouts for a block graph that has already been read.
+func RelayedLayoutsIn(ctx context.Context, q protect.QEMU, g protect.Graph, disks []string) (map[string]Layout, error) {
 	disks = slices.DeleteFunc(slices.Clone(disks), func(disk string) bool { return disk == VariablesDisk })
-	var images []string
-	for _, disk := range disks {
-		state, image := stateOf(g, disk, topPrefix+disk)
-		if err != nil || state != Relayed || !g.HasDrive(topPrefix+disk) {
-			return nil, err
-		}
-		images = append(images, image)
+	images := relayedImages(g, disks)
+	if len(images) < len(disks) {
+		return nil, nil
 	}
 	all, err := layouts(ctx, q, g, images)
 	byName := map[string]Layout{}
