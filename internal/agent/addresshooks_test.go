@@ -22,7 +22,7 @@ type addressCluster struct {
 }
 
 // withAddressHooks runs f while web runs on host-f and has its address there. Its replica or secondary is on host-b.
-func withAddressHooks(t *testing.T, kind ft.Mechanism, f func(t *testing.T, c addressCluster)) {
+func withAddressHooks(t *testing.T, letters string, kind ft.Mechanism, f func(t *testing.T, c addressCluster)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T, base *cluster) {
 		c := addressCluster{base, &addresssim.Network{Wrong: func(problem string) { t.Error(problem) }}}
@@ -42,7 +42,7 @@ func withAddressHooks(t *testing.T, kind ft.Mechanism, f func(t *testing.T, c ad
 		web := guest("web", ft.RolePrimary)
 		web.Name, web.UUID, web.Pair = "web", uuidOf("web"), nil
 		c.nodes["f"].Start(web)
-		c.up()
+		c.upWith(letters)
 		c.protect("web", kind, "host-b")
 		c.awaitProtection(ft.ProtectionLevelProtected)
 		c.awaitAddress(5*time.Second, "f")
@@ -133,7 +133,7 @@ func TestAddressFollowsEveryMove(t *testing.T) {
 	tier.Quick(t)
 	for _, kind := range []ft.Mechanism{ft.MechanismMirror, ft.MechanismCOLO} {
 		t.Run(kind.String(), func(t *testing.T) {
-			withAddressHooks(t, kind, func(t *testing.T, c addressCluster) {
+			withAddressHooks(t, everyone, kind, func(t *testing.T, c addressCluster) {
 				first := address.Call{
 					Action: ft.AddressUp, Reason: address.ReasonStart, Guest: "web", UUID: uuidOf("web"), MACs: []string{"52:54:00:00:00:01"}, Host: "host-f",
 				}
@@ -178,7 +178,7 @@ func TestAddressFollowsEveryMove(t *testing.T) {
 }
 
 func TestAddressOfAHostThatIsCutOff(t *testing.T) {
-	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+	withAddressHooks(t, "abdf", ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		c.isolate(c.nodes["f"], true)
 		c.nodes["f"].Unlink(true)
 		c.awaitAddress(time.Minute, "b")
@@ -200,7 +200,7 @@ func TestAddressOfAHostThatIsCutOff(t *testing.T) {
 
 // The guest resumes when its replica answers again, which needs no leader. Its address must not need one either.
 func TestAddressReturnsWithTheLeaseWithoutALeader(t *testing.T) {
-	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+	withAddressHooks(t, everyone, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		for _, voter := range c.voters {
 			c.kill(c.nodes[string(voter)])
 		}
@@ -216,7 +216,7 @@ func TestAddressReturnsWithTheLeaseWithoutALeader(t *testing.T) {
 }
 
 func TestAddressAcrossRestartsOfTheAgent(t *testing.T) {
-	withAddressHooks(t, ft.MechanismMirror, func(t *testing.T, c addressCluster) {
+	withAddressHooks(t, "abdf", ft.MechanismMirror, func(t *testing.T, c addressCluster) {
 		f := c.nodes["f"]
 		c.restartAgent(f)
 		c.throughout(10*time.Second, func() {
@@ -234,7 +234,7 @@ func TestAddressAcrossRestartsOfTheAgent(t *testing.T) {
 		c.hook("f").Set(ft.AddressDown, addresssim.Behaviour{})
 		c.run(f)
 		c.awaitNoRoute(5 * time.Second)
-		c.settled("a", 6)
+		c.settled("a", 4)
 		c.exits(0, "start web --yes")
 		c.awaitAddress(5*time.Second, "f")
 		c.wantChanges("f", "up start", "down stopped", "down stopped", "up start")
@@ -242,7 +242,7 @@ func TestAddressAcrossRestartsOfTheAgent(t *testing.T) {
 }
 
 func TestAddressSurvivesTheEndOfProtection(t *testing.T) {
-	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+	withAddressHooks(t, "abdf", ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		c.exits(0, "unprotect web --yes")
 		c.awaitProtection(ft.ProtectionLevelNone)
 		c.awaitCall("f", ft.AddressUp)
@@ -263,7 +263,7 @@ func TestAddressSurvivesTheEndOfProtection(t *testing.T) {
 }
 
 func TestAddressGenerationGrowsAcrossTheEndOfProtection(t *testing.T) {
-	withAddressHooks(t, ft.MechanismMirror, func(t *testing.T, c addressCluster) {
+	withAddressHooks(t, "abdf", ft.MechanismMirror, func(t *testing.T, c addressCluster) {
 		var highest uint64
 		switchTo := func(letter string) {
 			c.exits(0, "switch web --yes")
@@ -287,7 +287,7 @@ func TestAddressGenerationGrowsAcrossTheEndOfProtection(t *testing.T) {
 }
 
 func TestBrokenAddressHooksDegradeButDoNotBlock(t *testing.T) {
-	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+	withAddressHooks(t, "abdf", ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		for _, letter := range []string{"b", "f"} {
 			c.hook(letter).Remove()
 			c.says("status web", "degraded", "its address hook is missing on host-"+letter, "copy /etc/ftagent/address.d/default")
@@ -314,7 +314,7 @@ func TestBrokenAddressHooksDegradeButDoNotBlock(t *testing.T) {
 }
 
 func TestHangingUpIsCancelledWhenTheGuestLeaves(t *testing.T) {
-	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+	withAddressHooks(t, "abdf", ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		c.hook("f").Set(ft.AddressUp, addresssim.Behaviour{Takes: time.Hour})
 		c.awaitCall("f", ft.AddressUp)
 		c.awaitSaid(30*time.Second, "status web", "on host-f, up has been running for 20 s")

@@ -17,8 +17,8 @@ var expiredToken = addresssim.Behaviour{Fails: "token expired"}
 // withWebAwayFromF runs f while web runs on host-b, and prefers host-f, which has its replica.
 func withWebAwayFromF(t *testing.T, f func(t *testing.T, c addressCluster)) {
 	t.Helper()
-	withAddressHooks(t, ft.MechanismMirror, func(t *testing.T, c addressCluster) {
-		c.awaitLedgerVersion("ace", ft.LedgerNewest)
+	withAddressHooks(t, "abdf", ft.MechanismMirror, func(t *testing.T, c addressCluster) {
+		c.awaitLedgerVersion(c.voters, ft.LedgerNewest)
 		c.exits(0, "switch web --yes")
 		c.onA("protect web --prefer host-f --yes", 0, "")
 		c.webIsOn("b", "f")

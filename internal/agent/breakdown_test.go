@@ -62,7 +62,7 @@ func (c *cluster) wantNotKilled(q *qemusim.QEMU) {
 
 func TestAHungGuestIsFailedOver(t *testing.T) {
 	tier.Quick(t)
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", autoFailover, func(t *testing.T, c *cluster) {
 		c.freezeWeb()
 		took := c.within(pastHang, "web serves on host-b", func() error { return c.serves("b") })
 		if took < 2*time.Minute || c.processOfWeb("f") != nil {
@@ -77,7 +77,7 @@ func TestAHungGuestIsFailedOver(t *testing.T) {
 func TestAHungGuestIsFailedOverAlthoughItsAgentDiesDuringTheKill(t *testing.T) {
 	for name, restartsFirst := range map[string]bool{"the process exits first": false, "the agent restarts first": true} {
 		t.Run(name, func(t *testing.T) {
-			withRequired(t, func(_ *testing.T, c *cluster) {
+			withWebOn(t, "abf", autoFailover, func(_ *testing.T, c *cluster) {
 				n := c.nodes["f"]
 				c.freezeWeb()
 				elapse(110*time.Second, "the guest does not count as hung yet")
@@ -103,7 +103,7 @@ func TestAHungGuestIsFailedOverAlthoughItsAgentDiesDuringTheKill(t *testing.T) {
 
 // A backup job cannot end while QEMU hangs.
 func TestAGuestThatHangsDuringABackupIsFailedOver(t *testing.T) {
-	withRequired(t, func(_ *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(_ *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.BeginBackup(); d.QEMU.Freeze() })
 		c.within(pastHang, "web serves on host-b", func() error { return c.serves("b") })
 	})
@@ -116,7 +116,7 @@ func TestAGuestThatHangsInAJobRaisesAnAlarm(t *testing.T) {
 		"the start of a backup": (*qemusim.Domain).BeginBackup,
 	} {
 		t.Run(name, func(t *testing.T) {
-			withRequired(t, func(t *testing.T, c *cluster) {
+			withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 				q := c.processOfWeb("f")
 				c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Freeze(); begin(d) })
 				c.wantNotKilled(q)
@@ -142,7 +142,7 @@ func (c *cluster) statusOfWeb() ft.GuestStatus {
 }
 
 func TestALiveDumpIsNoPauseOfTheAgent(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		c.onWeb("f", (*qemusim.Domain).DumpLive)
 		c.until(10*time.Second, "the status shows the dump", func() bool {
 			g := c.statusOfWeb()
@@ -209,7 +209,7 @@ func TestAGuestWhoseDiskHangsIsFailedOver(t *testing.T) {
 }
 
 func TestAGuestWhoseDiskHangsOnlyForWritesIsFailedOver(t *testing.T) {
-	withRequired(t, func(_ *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(_ *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.HangWrites() })
 		elapse(15*time.Minute, "the request may be a long flush")
 		c.within(7*time.Minute, "web serves on host-b", func() error { return c.serves("b") })
@@ -240,7 +240,7 @@ func TestAGuestThatIsNotHung(t *testing.T) {
 	}
 	for name, happens := range tests {
 		t.Run(name, func(t *testing.T) {
-			withRequired(t, func(t *testing.T, c *cluster) {
+			withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 				q := c.processOfWeb("f")
 				happens(c)
 				c.wantNotKilled(q)
@@ -260,7 +260,7 @@ func TestAHungGuestThatCannotBeFailedOverIsLeftAlone(t *testing.T) {
 	}
 	for why, happens := range tests {
 		t.Run(why, func(t *testing.T) {
-			withRequired(t, func(t *testing.T, c *cluster) {
+			withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 				q := c.processOfWeb("f")
 				c.freezeWeb()
 				happens(c)
@@ -274,7 +274,7 @@ func TestAHungGuestThatCannotBeFailedOverIsLeftAlone(t *testing.T) {
 }
 
 // withCreatedWeb runs f while web, with a changed definition, is on host-f and has its replica on host-b.
-func withCreatedWeb(t *testing.T, change func(*qemusim.Definition), f func(*testing.T, *cluster)) {
+func withCreatedWeb(t *testing.T, letters string, change func(*qemusim.Definition), f func(*testing.T, *cluster)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.policy = oneTry + "[failover]\nmode = 'auto'\n"
@@ -285,8 +285,7 @@ func withCreatedWeb(t *testing.T, change func(*qemusim.Definition), f func(*test
 		if err := c.nodes["f"].Create(def); err != nil {
 			t.Fatal(err)
 		}
-		c.up()
-		c.settled("a", 6)
+		c.upWith(letters)
 		c.protect("web", ft.MechanismMirror, "host-b")
 		c.webIsOn("f", "b")
 		f(t, c)
@@ -298,7 +297,7 @@ func addSharedDisk(def *qemusim.Definition) {
 }
 
 func TestAHungGuestWithSharedDisksIsFailedOverOnceItsProcessHasExited(t *testing.T) {
-	withCreatedWeb(t, addSharedDisk, func(t *testing.T, c *cluster) {
+	withCreatedWeb(t, "abf", addSharedDisk, func(t *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.HangDisks() })
 		c.awaitCriticalAlarm(4*time.Minute, ft.AlarmHung, "may still write to its shared disks")
 		c.throughout(time.Minute, func() {

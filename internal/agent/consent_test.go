@@ -57,7 +57,7 @@ func TestConsentIsRefusedToAnOldCopy(t *testing.T) {
 }
 
 func TestConsentKeepsAFailoverFromLosingWrites(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		c.restartAndLosePower(c.nodes["f"])
 		c.throughout(time.Minute, func() {
 			if c.serves("b") == nil {
@@ -137,7 +137,7 @@ func TestConsentEndsWithTheStart(t *testing.T) {
 }
 
 func TestConsentThatNobodyEndsGivesWayToHeartbeats(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		holder := ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-f", Generation: 1, StartNote: ft.StartNote{Serial: 1}}
 		if _, err := c.pretend(c.nodes["f"], c.leader("a")).MayServe(t.Context(), wire.LeaseRequest{Instance: holder}); err != nil {
 			t.Fatal(err)
@@ -160,7 +160,7 @@ func TestConsentThatNobodyEndsOnTheReplicaGivesWayToHeartbeats(t *testing.T) {
 		"they continue for five minutes":                     {5 * time.Minute, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withRequired(t, func(t *testing.T, c *cluster) {
+			withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 				ref := wire.SecondaryRef{By: "host-f", Pair: "web", UUID: uuidOf("web"), Generation: 1, StartNote: ft.StartNote{Serial: 1}}
 				if err := c.pretend(c.nodes["f"], c.nodes["b"]).Heartbeat(t.Context(), ref); err != nil {
 					t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 
 // A host that has lost a definition does not cost the guest its last copy. Nobody starts or removes that unasked.
 func TestAMissingGuestKeepsItsReplica(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, keepAMinute, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", keepAMinute, func(t *testing.T, c *cluster) {
 		c.nodes["f"].Remove(uuidOf("web"))
 		c.within(10*time.Second, "the pair's reason", func() error {
 			if p, err := c.pairStatus("a"); err != nil || p.Protection.Reason != "its guest is no longer defined on host-f; ftctl failover web --force starts it from its replica on host-b" {
@@ -44,7 +44,7 @@ func TestAMissingGuestKeepsItsReplica(t *testing.T) {
 
 // A guest that was deleted by mistake starts from its replica when an operator insists.
 func TestADeletedGuestStartsFromItsReplica(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
 		c.nodes["f"].Remove(uuidOf("web"))
 		elapse(time.Minute, "protect.keep_deleted runs out")
 		_, err := c.nodes["a"].client.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web"})
@@ -138,7 +138,7 @@ func TestAGuestThatItsOwnerDeletes(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withWebAs(t, ft.MechanismMirror, keepAMinute, func(t *testing.T, c *cluster) {
+			withWebOn(t, "abcf", keepAMinute, func(t *testing.T, c *cluster) {
 				letLeaderLook()
 				c.nodes["f"].Delete(uuidOf("web"))
 				elapse(20*time.Second, "a third of protect.keep_deleted passes")

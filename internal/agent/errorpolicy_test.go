@@ -79,7 +79,7 @@ func TestAGuestWithASATADiskIsBootedUnlessTheErrorHasPausedIt(t *testing.T) {
 		wantBooted bool
 	}{"broken": {(*qemusim.QEMU).BreakDisks, true}, "full": {(*qemusim.QEMU).FailDisks, false}} {
 		t.Run(name, func(t *testing.T) {
-			withCreatedWeb(t, func(def *qemusim.Definition) { def.SATA = true }, func(t *testing.T, c *cluster) {
+			withCreatedWeb(t, "abcf", func(def *qemusim.Definition) { def.SATA = true }, func(t *testing.T, c *cluster) {
 				c.onWeb("f", func(d *qemusim.Domain) { tt.fail(d.QEMU) })
 				c.webIsOn("b", "")
 				if got := c.wasBooted(); got != tt.wantBooted {

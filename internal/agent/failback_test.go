@@ -162,7 +162,7 @@ func TestFailbackAfterADrain(t *testing.T) {
 }
 
 func TestFailbackOfAGuestThatIsOff(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 		c.onA(protectWeb, 0, "")
 		c.onA("stop web --yes", 0, "")
 		c.onA("protect web --prefer host-c --yes", 0, "")

@@ -23,7 +23,7 @@ func (c *cluster) webStaysOn(letter string, period time.Duration) {
 }
 
 func TestAGuestReturnsAutomatically(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, failsBackAfterAMinute, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", failsBackAfterAMinute, func(t *testing.T, c *cluster) {
 		c.leavesCleanCopyOnF()
 		c.awaitSaid(10*time.Second, "status web", "host-f must stay healthy for another")
 		c.webStaysOn("b", 40*time.Second)
@@ -71,7 +71,7 @@ func TestAHostThatKeepsFailingCausesNoRepeatedMoves(t *testing.T) {
 
 // Without libvirt's hook, host-f cannot confirm that the failover was clean.
 func TestAnAutomaticFailbackOverwritesOnlyACleanCopy(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, failsBackAfterAMinute, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", failsBackAfterAMinute, func(t *testing.T, c *cluster) {
 		c.losePower("f")
 		c.webIsOn("b", "")
 		c.regainPower("f")
@@ -84,7 +84,7 @@ func TestAnAutomaticFailbackOverwritesOnlyACleanCopy(t *testing.T) {
 }
 
 func TestAGuestDoesNotReturnAutomaticallyToItsFailedDisk(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, failsBackAfterAMinute, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", failsBackAfterAMinute, func(t *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.FailDisks() })
 		c.webIsOn("b", "")
 		c.awaitSaid(time.Minute, "failback --all --dry-run", "its disk on host-f has failed")

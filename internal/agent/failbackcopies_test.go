@@ -35,7 +35,7 @@ func TestOnlyANamedFailbackMayUpdateACopyWithSnapshots(t *testing.T) {
 
 // qemu-img snapshot creates snapshots that libvirt does not list.
 func TestACopyWithSnapshotsOnlyInItsImageIsKept(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, keepAMinute+"keep_stale = \"1m\"\n", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", keepAMinute+"keep_stale = \"1m\"\n", func(t *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) {
 			c.nodes["f"].KVM().Internal = map[string][]string{d.Config.Disks[0].Image: {"old"}}
 		})

@@ -53,7 +53,7 @@ func TestAReplicaWithADamagedStateDegradesItsGuest(t *testing.T) {
 }
 
 func TestATPMStateThatIsNotSentDegradesItsGuest(t *testing.T) {
-	withCreatedWeb(t, func(d *qemusim.Definition) { d.TPM = "2.0" }, func(_ *testing.T, c *cluster) {
+	withCreatedWeb(t, "abf", func(d *qemusim.Definition) { d.TPM = "2.0" }, func(_ *testing.T, c *cluster) {
 		c.awaitFlaw("")
 		c.webOn("b", func(*qemusim.Domain) { c.nodes["b"].KVM().Fail["keep-tpm"] = errors.New("no space") })
 		c.webOn("f", func(*qemusim.Domain) { c.nodes["f"].KVM().TPMs[uuidOf("web")] = "a new key" })

@@ -58,9 +58,9 @@ func TestAFileThatIsNotOnlyTheStaleCopysIsLeftAlone(t *testing.T) {
 		}, "another file has replaced its image", false},
 	} {
 		withChangedCopy := func(t *testing.T, then func(*cluster)) {
-			withWebAs(t, ft.MechanismMirror, keepStaleTwoMinutes, func(_ *testing.T, c *cluster) {
+			withWebOn(t, "abcf", keepStaleTwoMinutes, func(_ *testing.T, c *cluster) {
 				c.leavesCleanCopyOnF()
-				c.settled("a", 6)
+				c.settled("a", 4)
 				tt.change(c)
 				then(c)
 				c.wantStaleImageUntouched()

@@ -86,7 +86,7 @@ func TestAHostWhoseOldCopyHasNoMetadataTakesAReplica(t *testing.T) {
 }
 
 func TestARetiredCopyIsFreedWithoutALeader(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", autoFailover, func(t *testing.T, c *cluster) {
 		old := c.nodes["f"]
 		for _, at := range []string{"f", "b"} { // the guest, and its replica
 			_, err := c.nodes[at].client.RetiredCopy(t.Context(), "web")

@@ -81,7 +81,7 @@ func TestAStartKeepsTheReplicas(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			withFileStats(t, func(t *testing.T, c *cluster) {
+			withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 				tt.prepare(c)
 				elapse(15*time.Second, "the guest stays off")
 				before := c.replicasOfWeb(tt.host)
@@ -104,7 +104,7 @@ func TestAStartKeepsTheReplicas(t *testing.T) {
 
 // The switchover has outdated the second replica, and the start interrupts its resync.
 func TestAStartRightAfterASwitchoverKeepsTheReplicaOnTheOldHost(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 		c.onA(protectWeb, 0, "is protected")
 		c.onA("protect web --replicas 2 --to host-c --yes", 0, "")
 		c.onA("stop web --yes", 0, "")
@@ -136,7 +136,7 @@ func TestAStartOutdatesAReplicaThatItCannotKeep(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			withFileStats(t, func(t *testing.T, c *cluster) {
+			withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 				c.stopsWithReplica()
 				elapse(5*time.Second, "the replica's host records its images")
 				generation := c.replicasOfWeb("f")[0]
@@ -153,7 +153,7 @@ func TestAStartOutdatesAReplicaThatItCannotKeep(t *testing.T) {
 }
 
 func TestAStartKeepsTheReplicaThatAnswers(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 		c.onA(protectWeb, 0, "is protected")
 		c.onA("protect web --replicas 2 --to host-c --yes", 0, "")
 		c.onA("stop web --yes", 0, "")
@@ -171,7 +171,7 @@ func TestAStartKeepsTheReplicaThatAnswers(t *testing.T) {
 func TestAPowerCutAtTheFirstInstructionEndsInAFailover(t *testing.T) {
 	for _, leader := range []string{"a", "b", "f"} {
 		t.Run("host-"+leader+" leads", func(t *testing.T) {
-			withFileStats(t, func(t *testing.T, c *cluster) {
+			withFileStats(t, everyone, func(t *testing.T, c *cluster) {
 				c.onA("voters add host-b host-f --yes", 0, "")
 				c.leads(leader)
 				c.stopsWithReplica()
@@ -186,7 +186,7 @@ func TestAPowerCutAtTheFirstInstructionEndsInAFailover(t *testing.T) {
 
 // The offsets of heartbeats start again at a boot, and the replica's process has seen higher ones.
 func TestAKeptReplicaFollowsAHostThatHasRebooted(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 		elapse(2*time.Minute, "the hosts are up for a while")
 		c.stopsWithReplica()
 		c.shutDown("f")
@@ -211,7 +211,7 @@ func TestARepairAfterACrashOutdatesTheReplica(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFileStats(t, func(t *testing.T, c *cluster) {
+			withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 				c.onA(protectWeb, 0, "is protected")
 				c.onA("pause --yes", 0, "")
 				generation := c.replicasOfWeb("f")[0]

@@ -17,7 +17,7 @@ const endsAtHost = "the network inner ends at the host"
 // withNAT runs f while web is on a network that ends at its host, and has no address hook.
 func withNAT(t *testing.T, f func(t *testing.T, c addressCluster)) {
 	t.Helper()
-	withAddressHooks(t, ft.MechanismMirror, func(t *testing.T, c addressCluster) {
+	withAddressHooks(t, "abdf", ft.MechanismMirror, func(t *testing.T, c addressCluster) {
 		for _, n := range c.nodes {
 			n.SetAttachments(ft.Attachment{Name: "the network inner", Source: "inner", IsLocal: true})
 		}
@@ -103,7 +103,7 @@ func TestARuleSaysThatItsGuestsHaveNoClients(t *testing.T) {
 
 func TestTheAPISaysThatAGuestHasNoClients(t *testing.T) {
 	withNAT(t, func(_ *testing.T, c addressCluster) {
-		c.awaitLedgerVersion("ace", ft.LedgerNewest)
+		c.awaitLedgerVersion(c.voters, ft.LedgerNewest)
 		c.cluster.changes("PUT /guests/web/protection", `{"no_clients": true}`)
 		c.awaitFlaw("")
 		c.request("GET /guests/web", "", http.StatusOK, `"no_clients":true`)

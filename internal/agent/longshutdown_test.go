@@ -39,7 +39,7 @@ func TestAGuestReturnsAfterALongShutdown(t *testing.T) {
 		{name: "systemd does not answer, and the host stays off", queryFails: errors.New("Failed to connect to bus"), staysOff: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			withRequired(t, func(t *testing.T, c *cluster) {
+			withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 				c.nodes["f"].systemd.FailQueries(tt.queryFails)
 				c.beginShutdownWithWeb()
 				c.stopWebOn("f")
@@ -60,7 +60,7 @@ func TestAGuestReturnsAfterALongShutdown(t *testing.T) {
 }
 
 func TestACancelledShutdownEnds(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		c.beginShutdownWithWeb()
 		c.nodes["f"].systemd.CancelShutdown()
 		c.within(10*time.Second, "host-f is closed", func() error { return c.wantShuttingDown("f", true) })

@@ -33,14 +33,14 @@ func (c *cluster) removeUplink(letter string) {
 	files["sys/class/net/br0/brif/vnet0"], files["sys/class/net/vnet0/tun_flags"] = &fstest.MapFile{}, &fstest.MapFile{}
 }
 
-// withLinks runs f while web is on host-f and its replica on host-b. The hosts with these letters have had an uplink for a while.
-func withLinks(t *testing.T, letters string, f func(*testing.T, *cluster)) {
+// withLinks runs f while web is on host-f and its replica on host-b. The linked hosts have had an uplink for a while.
+func withLinks(t *testing.T, letters, linked string, f func(*testing.T, *cluster)) {
 	t.Helper()
-	withCreatedWeb(t, func(*qemusim.Definition) {}, func(t *testing.T, c *cluster) {
+	withCreatedWeb(t, letters, func(*qemusim.Definition) {}, func(t *testing.T, c *cluster) {
 		for _, n := range c.nodes {
 			n.SetAttachments(ft.Attachment{Name: "the bridge br0", Source: "br0", Bridge: "br0"})
 		}
-		c.setLink(letters, true)
+		c.setLink(linked, true)
 		elapse(70*time.Second, "the links have been up for a minute")
 		f(t, c)
 	})
@@ -60,7 +60,7 @@ func TestAGuestLeavesALostLink(t *testing.T) {
 		"the card":  func(c *cluster) { c.removeUplink("f") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withLinks(t, everyone, func(t *testing.T, c *cluster) {
+			withLinks(t, "abf", everyone, func(t *testing.T, c *cluster) {
 				lose(c)
 				c.awaitCriticalAlarm(15*time.Second, ft.AlarmLink, "It moves to host-b if the link stays down")
 				c.webStaysOn("f", 25*time.Second)
@@ -75,7 +75,7 @@ func TestAGuestLeavesALostLink(t *testing.T) {
 func TestANewLeaderMovesAGuestOffALostLink(t *testing.T) {
 	for _, leader := range []string{"f", "b", "c"} {
 		t.Run(leader, func(t *testing.T) {
-			withLinks(t, everyone, func(_ *testing.T, c *cluster) {
+			withLinks(t, everyone, everyone, func(_ *testing.T, c *cluster) {
 				if leader != "c" {
 					c.onA("voters add host-"+leader+" --yes", 0, "")
 				}
@@ -109,7 +109,7 @@ func TestAGuestStaysWithALostLink(t *testing.T) {
 	}
 	for why, prepare := range tests {
 		t.Run(why, func(t *testing.T) {
-			withLinks(t, "f", func(_ *testing.T, c *cluster) {
+			withLinks(t, "abcf", "f", func(_ *testing.T, c *cluster) {
 				if why == "allowed hosts" { // The replica would be moved to an allowed host.
 					c.onA("cordon host-c", 0, "")
 				}
@@ -124,7 +124,7 @@ func TestAGuestStaysWithALostLink(t *testing.T) {
 
 // The switch of all hosts fails, and host-b is connected again first.
 func TestAGuestMovesOnlyToALinkThatHasBeenUpForAMinute(t *testing.T) {
-	withLinks(t, everyone, func(t *testing.T, c *cluster) {
+	withLinks(t, "abf", everyone, func(t *testing.T, c *cluster) {
 		c.setLink(everyone, false)
 		c.webStaysOn("f", time.Minute)
 		c.setLink("b", true)
@@ -135,7 +135,7 @@ func TestAGuestMovesOnlyToALinkThatHasBeenUpForAMinute(t *testing.T) {
 }
 
 func TestAGuestMovesToTheReplicaThatHasALink(t *testing.T) {
-	withLinks(t, everyone, func(_ *testing.T, c *cluster) {
+	withLinks(t, "abdf", everyone, func(_ *testing.T, c *cluster) {
 		c.onA("protect web --replicas 2 --to host-d --yes", 0, "")
 		c.setLink("fb", false)
 		c.awaitLiveMove(90*time.Second, "d")
@@ -143,7 +143,7 @@ func TestAGuestMovesToTheReplicaThatHasALink(t *testing.T) {
 }
 
 func TestLinksThatFlapMoveAGuestOnce(t *testing.T) {
-	withLinks(t, everyone, func(_ *testing.T, c *cluster) {
+	withLinks(t, "abf", everyone, func(_ *testing.T, c *cluster) {
 		for range 3 {
 			c.setLink("f", false)
 			c.webStaysOn("f", 20*time.Second)
@@ -161,7 +161,7 @@ func TestLinksThatFlapMoveAGuestOnce(t *testing.T) {
 }
 
 func TestAFailbackWaitsUntilALostLinkIsProven(t *testing.T) {
-	withLinks(t, everyone, func(_ *testing.T, c *cluster) {
+	withLinks(t, "abf", everyone, func(_ *testing.T, c *cluster) {
 		c.onA("config set auto.failback 1m --yes", 0, "")
 		c.setLink("f", false)
 		c.awaitLiveMove(time.Minute, "b")
@@ -172,7 +172,7 @@ func TestAFailbackWaitsUntilALostLinkIsProven(t *testing.T) {
 }
 
 func TestAGuestStaysIfItsMoveOffALostLinkFails(t *testing.T) {
-	withLinks(t, everyone, func(t *testing.T, c *cluster) {
+	withLinks(t, "abf", everyone, func(t *testing.T, c *cluster) {
 		process := c.processOfWeb("f")
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Fail = map[string]string{"migrate": "out of luck"} })
 		c.setLink("f", false)

@@ -44,7 +44,7 @@ func TestAGuestThatHasLostItsMetadataIsProtectedAgain(t *testing.T) {
 }
 
 func TestAPairThatWasUnsetIsNotRestored(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
 		letLeaderLook()
 		if err := c.nodes["a"].client.UnsetPair(t.Context(), "web"); err != nil {
 			t.Fatal(err)

@@ -23,7 +23,7 @@ func lacksCopyOn(host ft.HostID) func(*ft.GuestStatus) bool {
 }
 
 func TestOffFirmwareReachesTheReplica(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 		uuid, home := uuidOf("web"), c.nodes["f"].KVM()
 		if err := c.nodes["f"].Stop(uuid, ft.StopShutOff); err != nil {
 			t.Fatal(err)
@@ -61,7 +61,7 @@ func TestOffReplicaWithoutAProcessIsWatched(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFileStats(t, func(_ *testing.T, c *cluster) {
+			withFileStats(t, "abcf", func(_ *testing.T, c *cluster) {
 				c.stopsWithReplica()
 				c.losePower("b")
 				c.regainPower("b")
@@ -76,7 +76,7 @@ func TestOffReplicaWithoutAProcessIsWatched(t *testing.T) {
 }
 
 func TestOffSwitchLeavesAReplicaWithAProcess(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 		c.stopsWithReplica()
 		c.onA("switch web --yes", 0, "")
 		elapse(10*time.Second, "the old host's rounds look at its new replica")
@@ -91,7 +91,7 @@ func TestOffSwitchLeavesAReplicaWithAProcess(t *testing.T) {
 func TestOffSetLosesOnlyTheReplicasThatDiffer(t *testing.T) {
 	for changed, keepsOther := range map[string]bool{"b": true, "f": false} {
 		t.Run(changed, func(t *testing.T) {
-			withFileStats(t, func(_ *testing.T, c *cluster) {
+			withFileStats(t, "abcf", func(_ *testing.T, c *cluster) {
 				c.hidesImages()
 				c.stopsWithReplica()
 				c.onA("protect web --replicas 2 --to host-c --yes", 0, "")
@@ -112,7 +112,7 @@ func TestOffSetLosesOnlyTheReplicasThatDiffer(t *testing.T) {
 
 func TestOffChangeWithoutATraceIsFound(t *testing.T) {
 	tier.Long(t)
-	withFileStats(t, func(_ *testing.T, c *cluster) {
+	withFileStats(t, "abf", func(_ *testing.T, c *cluster) {
 		c.hidesImages()
 		c.stopsWithReplica()
 		c.writesOff()
@@ -122,7 +122,7 @@ func TestOffChangeWithoutATraceIsFound(t *testing.T) {
 }
 
 func TestASwitchoverRightAfterAChangeIsRefused(t *testing.T) {
-	withFileStats(t, func(_ *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(_ *testing.T, c *cluster) {
 		c.stopsWithReplica()
 		c.writesOff()
 		c.answers("switch web --yes", 1, "needs a new replica first")
@@ -131,7 +131,7 @@ func TestASwitchoverRightAfterAChangeIsRefused(t *testing.T) {
 }
 
 func TestAGuestMovesOnceItsSavedMemoryIsRemoved(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 		c.onA(protectWeb, 0, "is protected")
 		if err := c.nodes["f"].Stop(uuidOf("web"), ft.StopSaved); err != nil {
 			t.Fatal(err)

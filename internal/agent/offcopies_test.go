@@ -22,7 +22,7 @@ func (h stampingHost) Stat(ctx context.Context, file string) (ft.FileStat, error
 }
 
 // withFileStats runs f in a cluster that can copy guests that are off. web runs on host-f, in no pair.
-func withFileStats(t *testing.T, f func(t *testing.T, c *cluster)) {
+func withFileStats(t *testing.T, letters string, f func(t *testing.T, c *cluster)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.policy = oneTry
@@ -32,8 +32,7 @@ func withFileStats(t *testing.T, f func(t *testing.T, c *cluster)) {
 		g := guest("web", ft.RolePrimary)
 		g.Name, g.UUID, g.Pair = "web", uuidOf("web"), nil
 		c.nodes["f"].Start(g)
-		c.start(everyone)
-		c.settled("a", 6)
+		c.upWith(letters)
 		f(t, c)
 	})
 }
@@ -71,7 +70,7 @@ func (c *cluster) wantEqualCopies() {
 }
 
 func TestOffCopyThatIsTornDoesNotCount(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 		c.hidesImages()
 		c.stopsWithReplica()
 		c.sim.SlowCopies(20 * time.Second)
@@ -84,7 +83,7 @@ func TestOffCopyThatIsTornDoesNotCount(t *testing.T) {
 }
 
 func TestOffCopyIsComparedAfterAChangeOfFormat(t *testing.T) {
-	withFileStats(t, func(_ *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(_ *testing.T, c *cluster) {
 		c.hidesImages()
 		c.stopsWithReplica()
 		c.writesOff() // the same file has other data in another format
@@ -97,7 +96,7 @@ func TestOffCopyIsComparedAfterAChangeOfFormat(t *testing.T) {
 }
 
 func TestOffCopyWithoutItsImageDoesNotCount(t *testing.T) {
-	withFileStats(t, func(_ *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(_ *testing.T, c *cluster) {
 		c.stopsWithReplica()
 		setImage := func(there bool) {
 			c.webOn("f", func(d *qemusim.Domain) { c.nodes["f"].KVM().Images[d.Config.Disks[0].Image] = there })

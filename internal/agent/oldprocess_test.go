@@ -32,7 +32,7 @@ func TestAnOldProcessMakesWayOnlyForAGuestThatNeedsItsMemory(t *testing.T) {
 		"failover":   func(c *cluster) { c.cutPower(c.nodes["d"]) },
 	} {
 		for gib, wantKept := range map[int64]bool{59: true, 60: false} {
-			runWithMirror(t, fmt.Sprintf("%s of %d GiB", name, gib), "", func(t *testing.T, c *cluster) {
+			runWithMirror(t, fmt.Sprintf("%s of %d GiB", name, gib), everyone, "", func(t *testing.T, c *cluster) {
 				c.answers("config set policy.reserve one-failure failover.mode auto", 0, "")
 				c.leavesHeavyProcess(qemusim.Paging{Frees: 2 * time.Second})
 				c.protectsDBOnF(gib)

@@ -5,12 +5,11 @@ import (
 	"testing/fstest"
 	"time"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
 )
 
 func TestAnOverloadedHostPutsOffARenewal(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", "", func(t *testing.T, c *cluster) {
 		files := c.nodes["f"].files
 		files["proc/stat"] = &fstest.MapFile{Data: []byte("cpu  1\ncpu0 1\ncpu1 1\n")}
 		files["proc/loadavg"] = &fstest.MapFile{Data: []byte("30.00 30.00 30.00 31/400 1234\n")}

@@ -18,7 +18,7 @@ import (
 // withIdle is withRequired for a guest that has written nothing for a while, so that both its hosts rely on events.
 func withIdle(t *testing.T, f func(t *testing.T, c *cluster)) {
 	t.Helper()
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Idle = true })
 		elapse(45*time.Second, "each check has run once since the last change")
 		f(t, c)

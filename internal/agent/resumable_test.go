@@ -70,7 +70,7 @@ func TestAHostThatIsLostWhileItsGuestIsPausedWithoutTheRelay(t *testing.T) {
 		},
 	} {
 		t.Run(reason, func(t *testing.T) {
-			withRequired(t, func(t *testing.T, c *cluster) {
+			withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 				pause(c)
 				c.cutPower(c.nodes["f"])
 				c.wantWebNowhere()
@@ -97,7 +97,7 @@ func TestAGuestFailsOverAsSoonAsItsStartOrResizeHasEnded(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFileStats(t, func(_ *testing.T, c *cluster) {
+			withFileStats(t, "abcf", func(_ *testing.T, c *cluster) {
 				work(c)
 				c.cutPower(c.nodes["f"])
 				c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })

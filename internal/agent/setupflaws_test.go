@@ -38,7 +38,7 @@ func (h hookless) TryStart(context.Context, string, string) (string, error) {
 
 func TestAGuestThatIsDegradedByItsSetupStillMovesAndFailsOver(t *testing.T) {
 	const nvdimm = "its memory device (nvdimm) stores data that is not replicated"
-	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+	withAddressHooks(t, everyone, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		awaitBothReplicas := func() {
 			c.awaitLine(2*time.Minute, "web", "is degraded with both replicas", func(g *ft.GuestStatus) bool {
 				return g.IfLost.Flaw == ft.FlawDevice && ft.CountInSync(g.Replicas) == 2
@@ -69,7 +69,7 @@ func TestAGuestThatIsDegradedByItsSetupStillMovesAndFailsOver(t *testing.T) {
 }
 
 func TestAFailoverThatWouldWaitForAnOperator(t *testing.T) {
-	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+	withAddressHooks(t, everyone, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		for _, tt := range []struct{ begin, reason, end string }{
 			{"pause", "the cluster is paused", "resume"},
 			{"config set failover.mode off", "failover.mode is off", "config set failover.mode auto"},
@@ -95,7 +95,7 @@ func TestAFailoverThatWouldWaitForAnOperator(t *testing.T) {
 }
 
 func TestALibvirtHookThatDoesNotWorkDegradesTheGuest(t *testing.T) {
-	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+	withAddressHooks(t, "abdf", ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		n := c.nodes["f"]
 		n.hasNoLibvirtHook = true
 		c.stop(n)
@@ -117,7 +117,7 @@ func TestATransientGuestIsDegradedUntilItIsDefined(t *testing.T) {
 }
 
 func TestSharedDisksWithoutAFenceDeviceDegradeTheGuest(t *testing.T) {
-	withCreatedWeb(t, addSharedDisk, func(_ *testing.T, c *cluster) {
+	withCreatedWeb(t, "abf", addSharedDisk, func(_ *testing.T, c *cluster) {
 		c.awaitFlaw(ft.FlawOperator)
 		c.onA("status web", 0, "it has shared disks and host-f has no fence device")
 	})

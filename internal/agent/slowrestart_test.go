@@ -53,7 +53,7 @@ func (c *cluster) wantProcessOnF(want string) {
 
 func TestTheProcessThatAGuestHasLeftIsReplaced(t *testing.T) {
 	for want, memory := range map[string]qemusim.Paging{"inmigrate": {Frees: 2 * time.Second}, "postmigrate": {Huge: true}} {
-		runWithMirror(t, want, "", func(t *testing.T, c *cluster) {
+		runWithMirror(t, want, "abcf", "", func(t *testing.T, c *cluster) {
 			c.leavesHeavyProcess(memory)
 			c.answers("cordon host-f", 0, "") // it would get no resync there
 			c.throughout(2*time.Minute, func() {
@@ -86,7 +86,7 @@ func TestWritesDoNotWaitForASlowRestart(t *testing.T) {
 			c.answers("switch web --yes", 0, "is running on host-f")
 		},
 	} {
-		runWithMirror(t, name, "", func(t *testing.T, c *cluster) {
+		runWithMirror(t, name, "abcf", "", func(t *testing.T, c *cluster) {
 			c.leavesHeavyProcess(qemusim.Paging{Frees: 14 * time.Second})
 			if held := c.longestHold(func() { restart(c) }); held < time.Second || held > 7500*time.Millisecond {
 				t.Errorf("a write has waited for %v, want 4s and the time to drop the replica", held)
@@ -105,7 +105,7 @@ func TestASlowRestartCostsNoReplicaWhileNoWriteWaits(t *testing.T) {
 		"renewal":     func(c *cluster) { elapse(3*time.Minute, "a renewal becomes due"); c.wantProcessOnF("inmigrate") },
 		"switch back": func(c *cluster) { c.answers("switch web --yes", 0, "is running on host-f") },
 	} {
-		runWithMirror(t, name, "", func(t *testing.T, c *cluster) {
+		runWithMirror(t, name, "abcf", "", func(t *testing.T, c *cluster) {
 			c.answers("switch web --yes", 0, "is running on host-b")
 			c.webOn("b", func(d *qemusim.Domain) { d.QEMU.Idle = true })
 			c.webOn("f", func(d *qemusim.Domain) { d.Memory.Frees = 35 * time.Second })

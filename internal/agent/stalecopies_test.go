@@ -76,7 +76,7 @@ func TestDiscardNamesTheImagesThatStay(t *testing.T) {
 		"discard web host-f --yes -o json": `"kept_images"`,
 	} {
 		t.Run(command, func(t *testing.T) {
-			withWebAs(t, ft.MechanismMirror, keepAMinute, func(_ *testing.T, c *cluster) {
+			withWebOn(t, "abcf", keepAMinute, func(_ *testing.T, c *cluster) {
 				c.leavesCleanCopyOnF()
 				c.onWeb("f", func(d *qemusim.Domain) {
 					c.nodes["f"].KVM().Images[image] = true
@@ -98,7 +98,7 @@ func TestAFormerPrimaryIsKept(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withWebAs(t, ft.MechanismMirror, keepAMinute, func(t *testing.T, c *cluster) {
+			withWebOn(t, "abcf", keepAMinute, func(t *testing.T, c *cluster) {
 				c.losePower("f")
 				c.within(time.Minute, "web is failed over", func() error { return c.serves("b") })
 				c.within(3*time.Minute, "web is protected", func() error { return c.protection("a", ft.ProtectionProtected) })

@@ -39,7 +39,7 @@ func TestDiscardAllDeletesASafeCopy(t *testing.T) {
 }
 
 func TestASafeCopyExpires(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, keepStaleTwoMinutes, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", keepStaleTwoMinutes, func(t *testing.T, c *cluster) {
 		c.leavesCleanCopyOnF()
 		c.throughout(20*time.Second, func() { c.onA("status", 0, "not before") })
 		c.within(2*time.Minute, "host-f has no copy", func() error { return c.lacks("f", "web") })
@@ -65,7 +65,7 @@ func TestAStaleCopyIsKeptForTheWholeTimeAfterAnUpgrade(t *testing.T) {
 }
 
 func TestASafeCopyDoesNotExpireWhileItsGuestIsDegraded(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, keepStaleTwoMinutes, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", keepStaleTwoMinutes, func(t *testing.T, c *cluster) {
 		c.leavesCleanCopyOnF()
 		s, err := c.nodes["a"].client.Status(t.Context())
 		if err != nil {

@@ -30,7 +30,7 @@ func (c *cluster) stopsWithSlowReplica(takes time.Duration) {
 func TestAStartWaitsForABusyHost(t *testing.T) {
 	for takes, want := range map[time.Duration]int{5 * time.Second: 1, 90 * time.Second: 1, 150 * time.Second: 0} {
 		t.Run(takes.String(), func(t *testing.T) {
-			withFileStats(t, func(t *testing.T, c *cluster) {
+			withFileStats(t, "abf", func(t *testing.T, c *cluster) {
 				c.stopsWithSlowReplica(takes)
 				required, took := c.startsWeb("f")
 				if required != want || took < min(takes, time.Minute) || took > 2*time.Minute {
@@ -46,7 +46,7 @@ func TestAStartWaitsForABusyHost(t *testing.T) {
 }
 
 func TestTheCommandToStartEndsWhenTheGuestRuns(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abf", func(t *testing.T, c *cluster) {
 		c.stopsWithSlowReplica(90 * time.Second)
 		c.onA("start web --yes", 0, "")
 		c.within(2*time.Second, "web serves", func() error { return c.serves("f") })
@@ -54,7 +54,7 @@ func TestTheCommandToStartEndsWhenTheGuestRuns(t *testing.T) {
 }
 
 func TestTheStatusSaysWhyAStartWaits(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abf", func(t *testing.T, c *cluster) {
 		c.stopsWithSlowReplica(time.Minute)
 		go c.typesTo(t.Context(), c.nodes["a"].client, "start web --yes")
 		elapse(30*time.Second, "the start waits")
@@ -63,7 +63,7 @@ func TestTheStatusSaysWhyAStartWaits(t *testing.T) {
 }
 
 func TestAGuestThatIsStoppedWhileItsStartWaitsKeepsItsReplica(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abf", func(t *testing.T, c *cluster) {
 		c.stopsWithSlowReplica(time.Minute)
 		generation := c.replicasOfWeb("f")[0]
 		go c.typesTo(t.Context(), c.nodes["a"].client, "start web --yes")
@@ -79,7 +79,7 @@ func TestAGuestThatIsStoppedWhileItsStartWaitsKeepsItsReplica(t *testing.T) {
 }
 
 func TestAStartWaitsForTheNextLeader(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, everyone, func(t *testing.T, c *cluster) {
 		c.leads("c")
 		c.stopsWithReplica()
 		kvm, starting := c.nodes["f"].KVM(), make(chan struct{})
@@ -112,7 +112,7 @@ func TestAStartWithoutALeader(t *testing.T) {
 		}, 3 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			withFileStats(t, func(t *testing.T, c *cluster) {
+			withFileStats(t, everyone, func(t *testing.T, c *cluster) {
 				c.leads("c")
 				c.stopsWithReplica()
 				tt.harm(c)

@@ -33,7 +33,7 @@ func TestAKilledGuestIsRestartedAfterItsReplicaIsOutdated(t *testing.T) {
 
 // The starts that fail leave the replica current.
 func TestAGuestThatCannotBeRestartedMovesToItsReplica(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", autoFailover, func(t *testing.T, c *cluster) {
 		c.nodes["f"].FailStarts(errors.New("cannot allocate memory"))
 		c.nodes["f"].Kill(uuidOf("web"))
 		c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })

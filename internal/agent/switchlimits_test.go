@@ -13,8 +13,8 @@ import (
 )
 
 // runWithMirror runs a subtest in which web is mirrored from host-f to host-b.
-func runWithMirror(t *testing.T, name, settings string, test func(*testing.T, *cluster)) {
-	t.Run(name, func(t *testing.T) { withWebAs(t, ft.MechanismMirror, settings, test) })
+func runWithMirror(t *testing.T, name, letters, settings string, test func(*testing.T, *cluster)) {
+	t.Run(name, func(t *testing.T) { withWebOn(t, letters, settings, test) })
 }
 
 // webOn changes web, or looks at it, on a host.
@@ -52,7 +52,7 @@ func TestASwitchoverEndsByTheSettingsOfMigrations(t *testing.T) {
 		{name: "time limit", settings: "auto_converge = false\ntimeout = \"45s\"", says: "not sent within 45s", code: 1, within: 55 * time.Second},
 		{name: "a longer pause", settings: `downtime_max = "1s"`, says: "is running on host-b", within: 10 * time.Second},
 	} {
-		runWithMirror(t, tt.name, "[migration]\n"+tt.settings+"\n", func(t *testing.T, c *cluster) {
+		runWithMirror(t, tt.name, "abf", "[migration]\n"+tt.settings+"\n", func(t *testing.T, c *cluster) {
 			c.webOn("f", func(d *qemusim.Domain) { d.QEMU.Rest = time.Second })
 			began := time.Now()
 			c.answers("switch web --yes", tt.code, tt.says)
@@ -87,7 +87,7 @@ func TestASwitchoverIsCancelled(t *testing.T) {
 }
 
 func TestAGuestWithItsHostsCPUOnlyFailsOverToALesserOne(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
 		c.nodes["f"].SetCPU("avx avx512f")
 		c.nodes["b"].SetCPU("avx")
 		has := func(cpu *ft.HostCPU) {
@@ -131,7 +131,7 @@ func TestACPUThatWasNotComparedAllowsNoSwitchover(t *testing.T) {
 // libvirt-guests would wait for such a replica, in place of a guest.
 func TestNoReplicaIsLeftForTheShutdown(t *testing.T) {
 	for _, syncing := range []bool{false, true} {
-		runWithMirror(t, fmt.Sprint("syncing ", syncing), "", func(t *testing.T, c *cluster) {
+		runWithMirror(t, fmt.Sprint("syncing ", syncing), "abf", "", func(t *testing.T, c *cluster) {
 			if syncing {
 				c.sim.SlowCopies(time.Minute)
 				c.answers("unprotect web --yes", 0, "")

@@ -59,7 +59,7 @@ func withTwoHosts(t *testing.T, more string, f func(t *testing.T, c twoHosts)) {
 }
 
 // always checks something every 50 ms, until the returned function is called.
-func (c twoHosts) always(check func() error) (stop func()) {
+func (c *cluster) always(check func() error) (stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var checks sync.WaitGroup
 	checks.Go(func() {

@@ -37,7 +37,7 @@ func TestARepairThatNoAgentHasSeenOutdatesTheReplica(t *testing.T) {
 		"after a power failure": func(c *cluster) { c.nodes["f"].PowerOff() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFileStats(t, func(_ *testing.T, c *cluster) {
+			withFileStats(t, "abcf", func(_ *testing.T, c *cluster) {
 				c.onA(protectWeb, 0, "is protected")
 				c.onA("pause --yes", 0, "")
 				generation := c.replicasOfWeb("f")[0]
@@ -51,7 +51,7 @@ func TestARepairThatNoAgentHasSeenOutdatesTheReplica(t *testing.T) {
 }
 
 func TestARepairThatNoAgentHasSeenSurvivesAFailover(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 		c.onA(protectWeb, 0, "is protected")
 		c.losePower("f")
 		c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
@@ -71,7 +71,7 @@ func TestARepairThatNoAgentHasSeenSurvivesAFailover(t *testing.T) {
 
 // A host whose start has failed may withdraw from the failover, so the guest must not have written there.
 func TestAFailoverThatAStartedHookFailsHasNotRunTheGuest(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 		c.onA(protectWeb, 0, "is protected")
 		target := c.nodes["b"].KVM()
 		c.webOn("b", func(*qemusim.Domain) { target.Fail["started-hook"] = errors.New("hook script execution failed") })

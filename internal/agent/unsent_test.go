@@ -22,7 +22,7 @@ func TestAFailoverWaitsForAChangeThatADeadAgentHasNotSent(t *testing.T) {
 		"last change of the guest's TPM": (*cluster).storeKeyInTPM,
 	} {
 		t.Run(want, func(t *testing.T) {
-			withCreatedWeb(t, withTPM, func(t *testing.T, c *cluster) {
+			withCreatedWeb(t, "abf", withTPM, func(t *testing.T, c *cluster) {
 				c.awaitFlaw("")
 				c.kill(c.nodes["f"])
 				change(c)
@@ -43,7 +43,7 @@ func TestAFailoverWaitsForAChangeThatADeadAgentHasNotSent(t *testing.T) {
 func TestAFailoverIsAutomaticOnceTheTPMStateIsSent(t *testing.T) {
 	for name, err := range map[string]error{"at once": nil, "the relay misses the confirmation": relay.ErrDown} {
 		t.Run(name, func(t *testing.T) {
-			withCreatedWeb(t, withTPM, func(_ *testing.T, c *cluster) {
+			withCreatedWeb(t, "abf", withTPM, func(_ *testing.T, c *cluster) {
 				c.awaitFlaw("")
 				failConfirm := func(err error) {
 					c.webOn("f", func(*qemusim.Domain) { c.nodes["f"].KVM().Relay().Fail = map[string]error{"Confirm": err} })

@@ -59,7 +59,7 @@ func TestAVerificationNeverDestroysTheReplicasVersion(t *testing.T) {
 		"shut off": (*cluster).stopsWithReplica,
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFileStats(t, func(t *testing.T, c *cluster) {
+			withFileStats(t, "abcf", func(t *testing.T, c *cluster) {
 				prepare(c)
 				c.corruptsOwnDisk()
 				c.onA("verify web", exit.Failed, "starting at byte 0 of vda")
@@ -89,7 +89,7 @@ func TestAVerificationNeverDestroysTheReplicasVersion(t *testing.T) {
 }
 
 func TestTheComparisonBeforeASwitchoverSavesTheReplicasVersion(t *testing.T) {
-	withFileStats(t, func(_ *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(_ *testing.T, c *cluster) {
 		c.stopsWithReplica()
 		c.corruptsOwnDisk()
 		c.onA("switch web --yes", exit.Failed, "needs a new replica first")
@@ -99,7 +99,7 @@ func TestTheComparisonBeforeASwitchoverSavesTheReplicasVersion(t *testing.T) {
 }
 
 func TestAStartInterruptsTheVerificationOfAGuestThatIsOff(t *testing.T) {
-	withFileStats(t, func(_ *testing.T, c *cluster) {
+	withFileStats(t, "abcf", func(_ *testing.T, c *cluster) {
 		c.stopsWithReplica()
 		c.sim.SlowCopies(time.Minute)
 		time.AfterFunc(5*time.Second, func() {
