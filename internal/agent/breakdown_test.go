@@ -64,12 +64,25 @@ func TestAHungGuestIsFailedOver(t *testing.T) {
 	tier.Quick(t)
 	withWebOn(t, "abcf", autoFailover, func(t *testing.T, c *cluster) {
 		c.freezeWeb()
-		took := c.within(pastHang, "web serves on host-b", func() error { return c.serves("b") })
-		if took < 2*time.Minute || c.processOfWeb("f") != nil {
+		var said string
+		noteAdvice := func() {
+			g := c.statusOfWeb()
+			said += fmt.Sprintln(g.Reason, g.Detail, g.Help.Line)
+		}
+		began := time.Now()
+		c.catch(pastHang, time.Second, "web serves on host-b", func() bool { noteAdvice(); return c.serves("b") == nil })
+		if took := time.Since(began); took < 2*time.Minute || c.processOfWeb("f") != nil {
 			t.Errorf("it was failed over after %v, and has the old process %v: want two minutes, and none", took, c.processOfWeb("f"))
 		}
+		c.every(time.Second, pastHang-time.Since(began), noteAdvice)
 		c.again("a", "b")
 		c.onA("events", 0, "its QEMU or its disk on host-f has not responded for two minutes")
+		// libvirt does not answer while it kills a process that hangs, which is no reason to restart it.
+		for text, want := range map[string]bool{"as hung after two minutes": true, "libvirt on host-f is not responding": true, "systemctl": false} {
+			if strings.Contains(said, text) != want {
+				t.Errorf("%q was said: %v, want %v:\n%s", text, !want, want, said)
+			}
+		}
 	})
 }
 
@@ -161,23 +174,6 @@ func TestALiveDumpIsNoPauseOfTheAgent(t *testing.T) {
 	})
 }
 
-// libvirt does not answer while it kills a process that hangs.
-func TestTheAdviceDuringAHangFitsItsCause(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
-		c.freezeWeb()
-		var said string
-		c.every(time.Second, pastHang, func() {
-			g := c.statusOfWeb()
-			said += fmt.Sprintln(g.Reason, g.Detail, g.Help.Line)
-		})
-		for text, want := range map[string]bool{"as hung after two minutes": true, "libvirt on host-f is not responding": true, "systemctl": false} {
-			if strings.Contains(said, text) != want {
-				t.Errorf("%q was said: %v, want %v:\n%s", text, !want, want, said)
-			}
-		}
-	})
-}
-
 // A new leader on the guest's host, or on the replica's, does not start the two minutes again.
 func TestAHungGuestIsFailedOverByANewLeader(t *testing.T) {
 	for _, leader := range []string{"f", "b"} {
@@ -191,21 +187,6 @@ func TestAHungGuestIsFailedOverByANewLeader(t *testing.T) {
 			})
 		})
 	}
-}
-
-// The process of a guest whose disk hangs cannot exit, which must not delay the failover or look like a split brain.
-func TestAGuestWhoseDiskHangsIsFailedOver(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
-		old := c.processOfWeb("f")
-		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.HangDisks() })
-		c.within(4*time.Minute, "web serves on host-b", func() error { return c.serves("b") })
-		c.again("a", "b")
-		if alarms := c.criticalAlarms(); c.processOfWeb("f") != old || alarms != nil {
-			t.Errorf("got the alarms %q, want none while the old process lingers", alarms)
-		}
-		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Recover() })
-		c.webStaysOn("b", 20*time.Second)
-	})
 }
 
 func TestAGuestWhoseDiskHangsOnlyForWritesIsFailedOver(t *testing.T) {

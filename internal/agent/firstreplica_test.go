@@ -106,7 +106,6 @@ func TestFirstReplicaIsMadeByTheLeader(t *testing.T) {
 func TestACommandWaitsForTheReportOfANewReplica(t *testing.T) {
 	for _, tt := range []struct{ kind, command string }{
 		{"colo", "switch shop --yes"},
-		{"colo", "switch shop --yes"},
 		{"colo", "unprotect shop --yes"},
 		{"mirror", "switch shop --yes"},
 		{"mirror", "stop shop --force --yes"},

@@ -55,21 +55,3 @@ func TestFtctlChangesAGuestThatStaysProtected(t *testing.T) {
 		c.webUses("ab")
 	})
 }
-
-func TestFtctlUnprotectsAGuestThatIsOff(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
-		ctx := t.Context()
-		c.expects(ctx, "stop web --yes", 0, "")
-		c.expects(ctx, "resize web vda +1GiB --yes", exit.Refused, "")
-		c.expects(ctx, "unprotect web", exit.Usage, "") // nobody has confirmed it
-		c.expects(ctx, "unprotect web --yes", 0, "no longer protected")
-		c.within(15*time.Second, "web is ordinary", func() error { return c.webIsOrdinaryOn("f") })
-		letLeaderLook()
-		if g, err := c.nodes["f"].Guest(ctx, uuidOf("web")); err != nil || g.Pair != nil || g.State.Active() {
-			t.Errorf("%+v, %v: want an ordinary guest that is off", g, err)
-		}
-		if g, err := c.nodes["b"].Guest(ctx, uuidOf("web")); err == nil {
-			t.Errorf("its replica is left: %+v", g)
-		}
-	})
-}

@@ -34,14 +34,21 @@ func TestAGuestReturnsAfterALongShutdown(t *testing.T) {
 		name       string
 		queryFails error
 		staysOff   bool
+		begin      func(*cluster)
 	}{
-		{name: "the host reboots"},
-		{name: "systemd does not answer, and the host stays off", queryFails: errors.New("Failed to connect to bus"), staysOff: true},
+		{name: "the host reboots", begin: func(c *cluster) {
+			c.onA("cordon host-b", 0, "")
+			c.beginShutdown("f")
+		}},
+		{
+			name: "systemd does not answer, and the host stays off", begin: (*cluster).beginShutdownWithWeb,
+			queryFails: errors.New("Failed to connect to bus"), staysOff: true,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 				c.nodes["f"].systemd.FailQueries(tt.queryFails)
-				c.beginShutdownWithWeb()
+				tt.begin(c)
 				c.stopWebOn("f")
 				elapse(17*time.Minute, "libvirt-guests waits for other guests")
 				if err := c.wantShuttingDown("f", true); err != nil {
@@ -53,7 +60,9 @@ func TestAGuestReturnsAfterALongShutdown(t *testing.T) {
 					return
 				}
 				c.regainPower("f")
-				c.within(time.Minute, "web starts with its host", func() error { return c.serves("f") })
+				c.within(25*time.Second, "web starts with its host", func() error { return c.serves("f") })
+				c.onA("uncordon host-b", 0, "")
+				c.webIsOn("f", "")
 			})
 		})
 	}

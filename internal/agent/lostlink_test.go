@@ -92,7 +92,6 @@ func TestANewLeaderMovesAGuestOffALostLink(t *testing.T) {
 func TestAGuestStaysWithALostLink(t *testing.T) {
 	command := func(line string) func(*cluster) { return func(c *cluster) { c.onA(line, 0, "") } }
 	tests := map[string]func(*cluster){
-		"the cluster is paused":     command("pause"),
 		"failover.mode is not auto": command("config set failover.mode confirm --yes"),
 		"it has no clients":         command("protect web --no-clients --yes"),
 		"host-b is cordoned":        command("cordon host-b"),

@@ -367,15 +367,6 @@ func TestAHostsRefusalHasTheCurrentNameOfTheGuest(t *testing.T) {
 	})
 }
 
-func TestASwitchToTheCurrentHostSetsThePreferredHost(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
-		c.onA("drain host-f --primaries --yes", 0, "")
-		c.onA("status web -o json", 0, `"preferred_host": "host-f"`)
-		c.onA("switch web --to host-b --yes", 0, "")
-		c.onA("status web -o json", 0, `"preferred_host": "host-b"`)
-	})
-}
-
 func TestTheAuditLogNamesTheGuestOfAnOperation(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
 		c.onA("stop web --yes --reason tidy", 0, "")

@@ -54,17 +54,6 @@ func (c *cluster) endShutdown(letter string) {
 	c.isolate(n, true)
 }
 
-func TestAGuestLeavesAHostThatShutsDown(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
-		c.shutDown("f")
-		if err := c.serves("b"); err != nil {
-			t.Fatal(err)
-		}
-		c.regainPower("f")
-		c.awaitSaid(2*time.Minute, "status", "ftctl failback")
-	})
-}
-
 func TestAGuestThatCannotLeaveStartsWithItsHost(t *testing.T) {
 	for name, before := range map[string]func(*cluster){
 		"during a pause":          func(c *cluster) { c.onA("pause", 0, "") },

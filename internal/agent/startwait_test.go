@@ -45,20 +45,15 @@ func TestAStartWaitsForABusyHost(t *testing.T) {
 	}
 }
 
+// Until then, the status says why the start waits.
 func TestTheCommandToStartEndsWhenTheGuestRuns(t *testing.T) {
 	withFileStats(t, "abf", func(t *testing.T, c *cluster) {
 		c.stopsWithSlowReplica(90 * time.Second)
-		c.onA("start web --yes", 0, "")
-		c.within(2*time.Second, "web serves", func() error { return c.serves("f") })
-	})
-}
-
-func TestTheStatusSaysWhyAStartWaits(t *testing.T) {
-	withFileStats(t, "abf", func(t *testing.T, c *cluster) {
-		c.stopsWithSlowReplica(time.Minute)
-		go c.typesTo(t.Context(), c.nodes["a"].client, "start web --yes")
+		start := c.begins(t.Context(), c.nodes["a"].client, "start web --yes")
 		elapse(30*time.Second, "the start waits")
 		c.onA("status web", 0, "waits for its replica to be attached")
+		start.endsWith(t, 0, "")
+		c.within(2*time.Second, "web serves", func() error { return c.serves("f") })
 	})
 }
 

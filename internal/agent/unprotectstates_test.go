@@ -49,7 +49,11 @@ func TestUnprotectInEveryState(t *testing.T) {
 		before func(*cluster)
 		says   string
 	}{
-		{"off", func(c *cluster) { c.onA("stop web --yes", 0, "") }, "it stays off"},
+		{"off", func(c *cluster) {
+			c.onA("stop web --yes", 0, "")
+			c.onA("resize web vda +1GiB --yes", exit.Refused, "")
+			c.onA("unprotect web", exit.Usage, "") // Nobody has confirmed it.
+		}, "web is no longer protected; it stays off"},
 		{"saved", func(c *cluster) { c.nodes["f"].Stop(uuidOf("web"), ft.StopSaved) }, "it stays off"},
 		{"paused", func(c *cluster) { c.nodes["f"].Suspend(uuidOf("web")) }, "it stays paused"},
 		{"during a pause", func(c *cluster) { c.onA("pause", 0, "") }, runs},
