@@ -48,8 +48,8 @@ func (c *cluster) wantEventsAbout(want int, phrases ...string) {
 }
 
 func TestACancelledOperationOfARuleIsUndone(t *testing.T) {
-	withOrdinary(t, func(t *testing.T, c *cluster) {
-		c.awaitLedgerVersion("ace", ft.LedgerNewest)
+	withUnprotectedWebOn(t, "abf", "", func(t *testing.T, c *cluster) {
+		c.awaitLedgerVersion(c.voters, ft.LedgerNewest)
 		c.sim.SlowCopies(time.Minute)
 		c.onA("rule set web --delay 10s --yes", 0, "")
 		id := c.awaitOperationsBy(ft.RuleBy, wire.OperationRunning)
@@ -93,7 +93,7 @@ func TestARuleOutlastsItsLeader(t *testing.T) {
 // withAutomaticFailback runs f while an operation with the given ID copies web from host-f to its preferred host, host-d.
 func withAutomaticFailback(t *testing.T, copyTime time.Duration, f func(c *cluster, id string)) {
 	t.Helper()
-	withWebAs(t, ft.MechanismMirror, "[auto]\nfailback = '1s'\n", func(_ *testing.T, c *cluster) {
+	withWebOn(t, "abdf", "[auto]\nfailback = '1s'\n", func(_ *testing.T, c *cluster) {
 		c.sim.SlowCopies(copyTime)
 		c.onA("protect web --prefer host-d --yes", 0, "")
 		c.awaitSaid(time.Minute, "status web", "its disks are being copied to host-d")

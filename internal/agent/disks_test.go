@@ -79,7 +79,7 @@ func TestAFailoverRightAfterASwap(t *testing.T) {
 func TestAGuestIsProtectedAgainAfterASwap(t *testing.T) {
 	for _, target := range []string{"vdb", "vdc"} {
 		t.Run(target, func(t *testing.T) {
-			withRequired(t, func(t *testing.T, c *cluster) {
+			withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 				c.attachAndCopy(oldVolume)
 				was := c.websGeneration()
 				c.nodes["f"].Detach(uuidOf("web"), "vdb")
@@ -100,7 +100,7 @@ func TestAGuestIsProtectedAgainAfterASwap(t *testing.T) {
 
 // libvirt forgets such a disk with the process, so only the metadata of the old copy show that the image belongs to it.
 func TestTheOldImageOfALiveOnlyDiskDoesNotBlockAReplica(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", autoFailover, func(t *testing.T, c *cluster) {
 		disk := oldVolume
 		disk.Image = c.nodes["f"].KVM().GuestDir() + "/web-vdb.qcow2"
 		c.nodes["f"].AttachLive(uuidOf("web"), disk)

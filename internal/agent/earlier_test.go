@@ -43,7 +43,7 @@ func TestTheLastResortSurvivesResyncs(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"confirm\"\n", func(t *testing.T, c *cluster) {
+			withWebOn(t, "abcf", "[failover]\nmode = \"confirm\"\n", func(t *testing.T, c *cluster) {
 				replica := c.nodes["b"]
 				c.loseReplicaOfWeb(replica, 1<<40)
 				c.awaitResyncOfWeb(replica)

@@ -32,7 +32,7 @@ func (c *cluster) wasBooted() bool {
 
 func TestTheErrorPolicyLastsAsLongAsTheProtection(t *testing.T) {
 	tier.Quick(t)
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		c.awaitErrorPolicies(0, "f", map[string]string{"vda": "stop"})
 
 		// The guest was protected without the policy, or a tool has redefined it.
@@ -112,7 +112,7 @@ func TestASwitchoverAppliesTheErrorPolicy(t *testing.T) {
 }
 
 func TestAGuestThatHasReceivedAnIOErrorWaitsForTheOperator(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.BreakDisks() })
 		c.awaitCriticalAlarm(time.Minute, ft.AlarmIOError, "failover.mode is not auto, or the cluster is paused. Run ftctl stop web --force and then ftctl failover web --force")
 		c.webStaysOn("f", 30*time.Second)

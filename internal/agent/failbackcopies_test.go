@@ -22,7 +22,7 @@ func (c *cluster) wantSnapshotsOnF(want ...string) {
 }
 
 func TestOnlyANamedFailbackMayUpdateACopyWithSnapshots(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, keepAMinute, func(_ *testing.T, c *cluster) {
+	withWebOn(t, "abcf", keepAMinute, func(_ *testing.T, c *cluster) {
 		c.leavesCleanCopyOnF()
 		c.onWeb("f", func(d *qemusim.Domain) { d.Snapshots = []string{"late"} })
 		c.awaitSaid(time.Minute, "discard --all --dry-run", `it has snapshots that the guest does not have ("late")`)
@@ -57,11 +57,11 @@ func TestACopyWithSnapshotsOnlyInItsImageIsKept(t *testing.T) {
 }
 
 func TestAReplicaGetsOtherImagesBesideExternalSnapshots(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, keepAMinute, func(_ *testing.T, c *cluster) {
+	withWebOn(t, "abcf", keepAMinute, func(_ *testing.T, c *cluster) {
 		c.leavesCleanCopyOnF()
 		c.onWeb("f", func(d *qemusim.Domain) { d.Snapshots, d.Config.Chain = []string{"e1"}, true })
 		c.awaitSaid(time.Minute, "discard --all --dry-run", `"e1"`)
-		c.settled("a", 6)
+		c.settled("a", 4)
 		const renamed = "/images/web-uuid-web.qcow2"
 		c.wantOutput("protect web --to host-f --move --dry-run", 0, "vda on host-f would be "+renamed)
 		c.onA("failback web --yes", 0, "web is back on host-f")

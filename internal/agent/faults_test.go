@@ -73,7 +73,7 @@ func TestAQEMUThatCannotMirrorAnyMoreDegradesTheGuest(t *testing.T) {
 }
 
 func TestDirectoriesThatCannotBeWrittenDegradeTheGuest(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		data := c.dataDirOf("b")
 		if err := os.Rename(data, data+".gone"); err != nil {
 			t.Fatal(err)

@@ -28,8 +28,8 @@ func (c *cluster) upWith(letters string) {
 	c.settled("a", len(letters))
 }
 
-// withWebOn is withWebAs for a mirrored guest, in a cluster of the given hosts.
-func withWebOn(t *testing.T, letters, more string, f func(t *testing.T, c *cluster)) {
+// withUnprotectedWebOn runs f in a cluster of the given hosts, while web runs on host-f. It checks that web never serves twice.
+func withUnprotectedWebOn(t *testing.T, letters, more string, f func(t *testing.T, c *cluster)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.policy = oneTry + more
@@ -43,6 +43,14 @@ func withWebOn(t *testing.T, letters, more string, f func(t *testing.T, c *clust
 			return nil
 		})()
 		c.upWith(letters)
+		f(t, c)
+	})
+}
+
+// withWebOn is withWebAs for a mirrored guest, in a cluster of the given hosts.
+func withWebOn(t *testing.T, letters, more string, f func(t *testing.T, c *cluster)) {
+	t.Helper()
+	withUnprotectedWebOn(t, letters, more, func(t *testing.T, c *cluster) {
 		c.protect("web", ft.MechanismMirror, "host-b")
 		c.until(20*time.Second, "web could be failed over", func() bool {
 			v, err := c.nodes["a"].client.FailoverStatus(t.Context(), "web")

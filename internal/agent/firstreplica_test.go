@@ -163,7 +163,7 @@ func TestFirstReplicaOutlastsFtctlAPauseAndTheLeader(t *testing.T) {
 }
 
 func TestFirstReplicaIsCalledOff(t *testing.T) {
-	withOrdinary(t, func(t *testing.T, c *cluster) {
+	withUnprotectedWebOn(t, "abf", "", func(t *testing.T, c *cluster) {
 		c.failsAtFirst()
 		c.expects(t.Context(), "cancel --dry-run", 0, "")
 		c.expects(t.Context(), "cancel --yes", 0, "the request for a replica is cancelled: web")
@@ -178,7 +178,7 @@ func TestFirstReplicaIsCalledOff(t *testing.T) {
 }
 
 func TestFirstReplicaIsCalledOffDuringItsCopy(t *testing.T) {
-	withOrdinary(t, func(t *testing.T, c *cluster) {
+	withUnprotectedWebOn(t, "abf", "", func(t *testing.T, c *cluster) {
 		time.AfterFunc(1500*time.Millisecond, func() { c.expects(t.Context(), "cancel --abort-running --yes", 0, "is cancelled") })
 		c.expects(t.Context(), protectWeb, 1, "it was cancelled, by ann")
 		elapse(30*time.Second, "a later replica would be made again after a minute")

@@ -98,7 +98,7 @@ func TestAFailoverWithFullDisks(t *testing.T) {
 
 // The simulated disk is as full as a real one: without the reserve, the failover waits for free space.
 func TestAFailoverWaitsForSpaceWithoutAReserve(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		c.fillDisks("b", true)
 		if err := os.RemoveAll(filepath.Join(c.dataDirOf("b"), atomicfile.ReserveDir)); err != nil {
 			t.Fatal(err)

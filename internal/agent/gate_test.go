@@ -40,7 +40,7 @@ func (c *cluster) awaitRetired(n *node) {
 }
 
 func TestAnAutostartThatFailsOutdatesNothing(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"confirm\"\n", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", "[failover]\nmode = \"confirm\"\n", func(t *testing.T, c *cluster) {
 		home := c.nodes["f"]
 		c.exits(0, "autostart web on")
 		letLeaderLook()

@@ -40,7 +40,7 @@ func (c *cluster) awaitUniqueCopyOnF() (old ft.StaleCopy) {
 
 // The old guest on host-f has writes that the failover has given up.
 func TestNoCommandOverwritesUniqueWrites(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
 		c.losePower("b")
 		c.awaitLostReplica("b")
 		c.losePower("f")
@@ -51,7 +51,7 @@ func TestNoCommandOverwritesUniqueWrites(t *testing.T) {
 		c.onA("protect web --yes", 0, "")
 		c.regainPower("f")
 		c.awaitUniqueCopyOnF()
-		c.settled("a", 6)
+		c.settled("a", 4)
 		c.onA("discard --all --yes", 0, "KEPT")
 		oldImage := c.imageOfWeb("f")
 		if said := c.exits(0, "protect web --to host-f --move --yes"); strings.Contains(said, "overwrites") {
@@ -73,7 +73,7 @@ func TestNoCommandOverwritesUniqueWrites(t *testing.T) {
 
 // The leader does not know that the guest writes alone, so its failover needs no --force.
 func TestTheCopyOfAStandaloneGuestIsKept(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", "", func(t *testing.T, c *cluster) {
 		f := c.nodes["f"]
 		c.onA("pause", 0, "")
 		c.isolate(f, true)
@@ -90,7 +90,7 @@ func TestTheCopyOfAStandaloneGuestIsKept(t *testing.T) {
 		c.isolate(f, false)
 		c.regainPower("f")
 		c.awaitUniqueCopyOnF()
-		c.settled("a", 6)
+		c.settled("a", 4)
 		c.onA("failback web --yes", 0, "")
 		if old := c.awaitUniqueCopyOnF(); !strings.HasPrefix(old.Name, "web-kept-") {
 			t.Errorf("got %+v, want a copy that was set aside", old)

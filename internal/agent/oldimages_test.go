@@ -66,7 +66,7 @@ func TestAFileInTheWayDoesNotBlockAReplica(t *testing.T) {
 
 // Only host-f has the pool to which virsh blockcopy has moved the disk.
 func TestAGuestReturnsToThePoolThatItLastHad(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(_ *testing.T, c *cluster) {
+	withWebOn(t, "abdf", "", func(_ *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) {
 			kvm := c.nodes["f"].KVM()
 			kvm.Pools = append(slices.Clone(kvm.Pools), ft.ImagePool{Name: "fast", Dir: "/fast", Kind: ft.PoolOfFiles})
@@ -78,7 +78,7 @@ func TestAGuestReturnsToThePoolThatItLastHad(t *testing.T) {
 		c.wantImageOn("b", staleImage)
 		c.stop(c.nodes["f"])
 		c.run(c.nodes["f"])
-		c.settled("a", 6)
+		c.settled("a", 4)
 		c.wantOutput("protect web --to host-f --move --dry-run", 0, "vda on host-f would be "+fastImage)
 		c.onA("switch web --to host-f --yes", 0, "")
 		c.wantImageOn("f", fastImage)

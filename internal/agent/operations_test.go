@@ -142,7 +142,7 @@ func TestADrainEndsWithTheCancellationOfItsPlan(t *testing.T) {
 func TestNothingContinuesACancelledRequestForMoreReplicas(t *testing.T) {
 	for _, cancel := range []string{"cancel --abort-running", "cancel ID --abort-running", "cancel ID"} {
 		t.Run(cancel, func(t *testing.T) {
-			withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+			withWebOn(t, "abcdf", "", func(t *testing.T, c *cluster) {
 				c.sim.SlowCopies(20 * time.Second)
 				protect := c.begins(t.Context(), c.nodes["b"].client, "protect web --replicas 3 --yes")
 				id := c.awaitOperation("protect", wire.OperationRunning).ID
@@ -351,7 +351,7 @@ func TestACancelledSwitchoverSaysWhereTheGuestIs(t *testing.T) {
 }
 
 func TestAHostsRefusalHasTheCurrentNameOfTheGuest(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", "", func(t *testing.T, c *cluster) {
 		c.onA("stop web --yes", 0, "")
 		c.webOn("f", func(d *qemusim.Domain) { d.Config.Name = "shop" })
 		elapse(10*time.Second, "the host reports the new name")

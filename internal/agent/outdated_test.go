@@ -13,7 +13,7 @@ import (
 
 // The guest runs on without its replica, and then its host dies.
 func TestAnOutdatedReplicaStartsOnlyByRequest(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"confirm\"\n", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", "[failover]\nmode = \"confirm\"\n", func(t *testing.T, c *cluster) {
 		ask, replica := c.nodes["a"].client, c.nodes["b"]
 		letLeaderLook()
 		replica.Unlink(true)

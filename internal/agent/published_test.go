@@ -234,13 +234,13 @@ func TestPublishedMaintenanceIsIdempotent(t *testing.T) {
 func TestPublishedDiscardNeedsForceForACopyThatIsNotSafe(t *testing.T) {
 	for name, body := range map[string]string{"safe": `{"host": "host-f"}`, "snapshots": `{"host": "host-f", "force": true}`} {
 		t.Run(name, func(t *testing.T) {
-			withRequired(t, func(_ *testing.T, c *cluster) {
+			withWebOn(t, "abcf", autoFailover, func(_ *testing.T, c *cluster) {
 				const discard = "POST /guests/web/discard"
-				c.awaitLedgerVersion("ace", ft.LedgerNewest)
+				c.awaitLedgerVersion(c.voters, ft.LedgerNewest)
 				c.request("GET /stale-copies", "", http.StatusOK, `"stale_copies":[]`)
 				c.request(discard, `{"host": "nowhere"}`, http.StatusNotFound, `"cause":"not-found"`)
 				c.leavesCleanCopyOnF()
-				c.settled("a", 6)
+				c.settled("a", 4)
 				c.request("GET /stale-copies", "", http.StatusOK, `"host":"host-f","safe":true,"unique":false`)
 				if name == "snapshots" {
 					c.onWeb("f", func(d *qemusim.Domain) { d.Snapshots = []string{"late"} })
@@ -281,7 +281,8 @@ func TestPublishedCancelledRequestIsAConflict(t *testing.T) {
 	} {
 		for _, replicas := range []int{1, 2} {
 			t.Run(fmt.Sprint(name, " for replica ", replicas), func(t *testing.T) {
-				withPublishedAPI(t, func(t *testing.T, c *cluster) {
+				withUnprotectedWebOn(t, "abdf", "", func(t *testing.T, c *cluster) {
+					c.awaitLedgerVersion(c.voters, ft.LedgerNewest)
 					if replicas > 1 {
 						c.onA(protectWeb, 0, "")
 					}

@@ -54,7 +54,7 @@ func TestACheckupNamesWhatIsAgainstProtection(t *testing.T) {
 
 // Only the periodic check of the replica's host can notice virsh undefine: the guest's writes still arrive.
 func TestAnUnreadyReplicaIsReportedAndRepaired(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", "", func(t *testing.T, c *cluster) {
 		elapse(30*time.Second, "host-f sends its definition once, which would mend the replica unnoticed")
 		c.flaw("f", "b", memnet.Link{NoData: true}) // and so could its next update
 		if err := c.nodes["b"].Libvirt().Undefine(t.Context(), uuidOf("web")); err != nil {

@@ -83,7 +83,7 @@ func TestAGuestThatRequiresAWatchdogWaitsForAnOperator(t *testing.T) {
 
 // The leader does not hear the host, but its guest still writes to its replica.
 func TestAHostThatSendsHeartbeatsIsNotForgotten(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		c.kill(c.nodes["f"])
 		c.keepsServing(70*time.Second, "without its agent")
 		_, err := c.nodes["a"].client.Operate(t.Context(), wire.Operation{Do: ledger.EntryForgetHost, Target: "host-f"})

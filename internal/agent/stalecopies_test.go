@@ -112,7 +112,7 @@ func TestAFormerPrimaryIsKept(t *testing.T) {
 
 // The replica on host-d is newer than the outdated one from which the guest goes on. A later switchover does not make that forgotten.
 func TestAReplicaThatWasPassedOverIsKept(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'confirm'\n[protect]\nkeep_stale = '1m'\n", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcdf", "[failover]\nmode = 'confirm'\n[protect]\nkeep_stale = '1m'\n", func(t *testing.T, c *cluster) {
 		c.losePower("b")
 		c.awaitLostReplica("b")
 		c.onA("protect web --to host-d --yes", 0, "")

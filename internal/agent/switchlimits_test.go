@@ -67,7 +67,7 @@ func TestASwitchoverEndsByTheSettingsOfMigrations(t *testing.T) {
 }
 
 func TestASwitchoverIsCancelled(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", "", func(t *testing.T, c *cluster) {
 		c.answers("cancel --switchover web", 0, "no switchover of the guest is running")
 		c.webOn("f", func(d *qemusim.Domain) { d.QEMU.Rest = time.Second })
 		for _, cancel := range []string{"cancel", "cancel --switchover web"} {
@@ -108,7 +108,7 @@ func TestAGuestWithItsHostsCPUOnlyFailsOverToALesserOne(t *testing.T) {
 
 // The leader knows no features here.
 func TestACPUThatWasNotComparedAllowsNoSwitchover(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", "", func(t *testing.T, c *cluster) {
 		c.webOn("f", func(d *qemusim.Domain) { d.Live.HostCPU = &ft.HostCPU{} })
 		for _, tt := range []struct {
 			cpu, says string

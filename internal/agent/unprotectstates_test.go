@@ -73,7 +73,7 @@ func TestUnprotectInEveryState(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			withOrdinary(t, func(t *testing.T, c *cluster) {
+			withUnprotectedWebOn(t, "abdf", "", func(t *testing.T, c *cluster) {
 				world := c.sim.World()
 				world.Lock()
 				world.ReportsStops = true

@@ -15,7 +15,7 @@ import (
 func TestADetachedDiskIsClosedDuringAResync(t *testing.T) {
 	for name, flags := range map[string]string{"a move": " --move", "a first copy": ""} {
 		t.Run(name, func(t *testing.T) {
-			withRequired(t, func(_ *testing.T, c *cluster) {
+			withWebOn(t, "abcf", autoFailover, func(_ *testing.T, c *cluster) {
 				home := c.nodes["f"]
 				c.attachAndCopy(ft.DiskSpec{Target: "vdb", Device: "virtio-disk1", Image: "/images/data.raw", Format: "raw"})
 				c.sim.SlowCopies(25 * time.Second)
