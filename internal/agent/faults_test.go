@@ -53,7 +53,7 @@ func TestAReplicaWithADamagedStateDegradesItsGuest(t *testing.T) {
 }
 
 func TestATPMStateThatIsNotSentDegradesItsGuest(t *testing.T) {
-	withCreatedWeb(t, func(d *qemusim.Definition) { d.TPM = "2.0" }, func(_ *testing.T, c *cluster) {
+	withCreatedWeb(t, "abf", func(d *qemusim.Definition) { d.TPM = "2.0" }, func(_ *testing.T, c *cluster) {
 		c.awaitFlaw("")
 		c.webOn("b", func(*qemusim.Domain) { c.nodes["b"].KVM().Fail["keep-tpm"] = errors.New("no space") })
 		c.webOn("f", func(*qemusim.Domain) { c.nodes["f"].KVM().TPMs[uuidOf("web")] = "a new key" })
@@ -73,7 +73,7 @@ func TestAQEMUThatCannotMirrorAnyMoreDegradesTheGuest(t *testing.T) {
 }
 
 func TestDirectoriesThatCannotBeWrittenDegradeTheGuest(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		data := c.dataDirOf("b")
 		if err := os.Rename(data, data+".gone"); err != nil {
 			t.Fatal(err)

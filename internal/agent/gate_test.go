@@ -40,7 +40,7 @@ func (c *cluster) awaitRetired(n *node) {
 }
 
 func TestAnAutostartThatFailsOutdatesNothing(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"confirm\"\n", func(t *testing.T, c *cluster) {
+	withWebOn(t, "abf", "[failover]\nmode = \"confirm\"\n", func(t *testing.T, c *cluster) {
 		home := c.nodes["f"]
 		c.exits(0, "autostart web on")
 		letLeaderLook()
@@ -86,7 +86,7 @@ func TestAHostWhoseOldCopyHasNoMetadataTakesAReplica(t *testing.T) {
 }
 
 func TestARetiredCopyIsFreedWithoutALeader(t *testing.T) {
-	withRequired(t, func(t *testing.T, c *cluster) {
+	withWebOn(t, "abcf", autoFailover, func(t *testing.T, c *cluster) {
 		old := c.nodes["f"]
 		for _, at := range []string{"f", "b"} { // the guest, and its replica
 			_, err := c.nodes[at].client.RetiredCopy(t.Context(), "web")

@@ -30,7 +30,7 @@ func (c *cluster) stopsWithSlowReplica(takes time.Duration) {
 func TestAStartWaitsForABusyHost(t *testing.T) {
 	for takes, want := range map[time.Duration]int{5 * time.Second: 1, 90 * time.Second: 1, 150 * time.Second: 0} {
 		t.Run(takes.String(), func(t *testing.T) {
-			withFileStats(t, func(t *testing.T, c *cluster) {
+			withFileStats(t, "abf", func(t *testing.T, c *cluster) {
 				c.stopsWithSlowReplica(takes)
 				required, took := c.startsWeb("f")
 				if required != want || took < min(takes, time.Minute) || took > 2*time.Minute {
@@ -45,25 +45,20 @@ func TestAStartWaitsForABusyHost(t *testing.T) {
 	}
 }
 
+// Until then, the status says why the start waits.
 func TestTheCommandToStartEndsWhenTheGuestRuns(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abf", func(t *testing.T, c *cluster) {
 		c.stopsWithSlowReplica(90 * time.Second)
-		c.onA("start web --yes", 0, "")
+		start := c.begins(t.Context(), c.nodes["a"].client, "start web --yes")
+		elapse(30*time.Second, "the start waits")
+		c.onA("status web", 0, "waits for its replica to be attached")
+		start.endsWith(t, 0, "")
 		c.within(2*time.Second, "web serves", func() error { return c.serves("f") })
 	})
 }
 
-func TestTheStatusSaysWhyAStartWaits(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
-		c.stopsWithSlowReplica(time.Minute)
-		go c.typesTo(t.Context(), c.nodes["a"].client, "start web --yes")
-		elapse(30*time.Second, "the start waits")
-		c.onA("status web", 0, "waits for its replica to be attached")
-	})
-}
-
 func TestAGuestThatIsStoppedWhileItsStartWaitsKeepsItsReplica(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, "abf", func(t *testing.T, c *cluster) {
 		c.stopsWithSlowReplica(time.Minute)
 		generation := c.replicasOfWeb("f")[0]
 		go c.typesTo(t.Context(), c.nodes["a"].client, "start web --yes")
@@ -79,7 +74,7 @@ func TestAGuestThatIsStoppedWhileItsStartWaitsKeepsItsReplica(t *testing.T) {
 }
 
 func TestAStartWaitsForTheNextLeader(t *testing.T) {
-	withFileStats(t, func(t *testing.T, c *cluster) {
+	withFileStats(t, everyone, func(t *testing.T, c *cluster) {
 		c.leads("c")
 		c.stopsWithReplica()
 		kvm, starting := c.nodes["f"].KVM(), make(chan struct{})
@@ -112,7 +107,7 @@ func TestAStartWithoutALeader(t *testing.T) {
 		}, 3 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			withFileStats(t, func(t *testing.T, c *cluster) {
+			withFileStats(t, everyone, func(t *testing.T, c *cluster) {
 				c.leads("c")
 				c.stopsWithReplica()
 				tt.harm(c)
