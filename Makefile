@@ -9,6 +9,10 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 RUN ?=
 TIERS := $(GO) run ./test/tiers
 .DEFAULT_GOAL := help
+# The programs, the tests and the linter share one build of each package, also between checkouts. Only the race detector and
+# libvirt's C library need cgo.
+export CGO_ENABLED := 0
+export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath)
 
 include packaging/targets.mk test/targets.mk test/lab/targets.mk test/scenarios/targets.mk test/bench.mk
 
@@ -18,7 +22,7 @@ help: ## list the main targets; ALL=1 also lists the specialised tests and the b
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(if $(ALL),$(MAKEFILE_LIST),Makefile)
 
 build: ## build the static binaries bin/ftagent and bin/ftctl
-	CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftagent ./cmd/ftctl
+	$(GO) build -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftagent ./cmd/ftctl
 
 install: ## install ftagent, ftctl, manual pages, shell completions and systemd units: make install [PREFIX=/usr/local] [DESTDIR=]
 	@GO='$(GO)' VERSION='$(VERSION)' PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' packaging/install
@@ -34,7 +38,7 @@ release: ## build the packages, a source archive, an SBOM and SHA256SUMS in dist
 
 demo: ## run six simulated hosts without root, protect a guest and cut its rack's power; KEEP=1 leaves the hosts running, MONITORING=1 adds Prometheus
 	@echo 'Compiling the demo. The first build can take a few minutes.'
-	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/demo # same flags as the build target, to share the build cache
+	@$(GO) build -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/demo
 	@exec bin/demo $(if $(PAIRS),-pairs) $(if $(KEEP),-keep) $(if $(MONITORING),-rules packaging/prometheus/ftagent.rules.yml)
 
 demo-pairs: ## move the standbys of six simulated databases to other racks, as in the patent; also accepts KEEP=1 and MONITORING=1
@@ -42,7 +46,7 @@ demo-pairs: ## move the standbys of six simulated databases to other racks, as i
 
 lab-demo: ## run both demos on real libvirt and QEMU, installing the required packages (root, a few minutes)
 	@echo 'Compiling the demo. The first build can take a few minutes.'
-	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftagent ./cmd/ftctl ./test/demo
+	@$(GO) build -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftagent ./cmd/ftctl ./test/demo
 	@exec bin/demo -lab test/lab
 
 docs: ## generate docs/configuration.md, docs/formats.md, docs/metrics.md and docs/openapi.json from the code
@@ -57,7 +61,7 @@ lint: ## check formatting and run go vet, the linters and the language rules, wi
 	packaging/lint/terms
 	packaging/lint/selftest $(TOOL) golangci-lint
 	$(TOOL) golangci-lint run # includes go vet
-	$(TOOL) golangci-lint run --build-tags lab,libvirt_native ./internal/machine/virt
+	CGO_ENABLED=1 $(TOOL) golangci-lint run --build-tags lab,libvirt_native ./internal/machine/virt
 	@# Reject fused multiply-add instructions in the planner. They round differently, so arm64 would compute different plans.
 	@GOARCH=arm64 $(GO) build -gcflags=-S ./internal/planner 2>&1 | awk '/FMULD/ { seen = 1 } /FN?M(ADD|SUB)[SD]/ { print; fused = 1 } \
 	END { if (fused) print "make lint: the planner uses a fused multiply-add on arm64; write float64(x*y) + z"; if (!seen) print "make lint: found no arm64 assembly to check"; exit fused || !seen }' >&2
@@ -66,16 +70,16 @@ lint: ## check formatting and run go vet, the linters and the language rules, wi
 	@if command -v pyflakes3 >/dev/null; then pyflakes3 $$(git ls-files '*.py') $$(git ls-files | xargs awk 'FNR == 1 { if (/^#!.*python/) print FILENAME; nextfile }'); \
 	else echo 'make lint: SKIPPED: pyflakes is not installed: apt-get install pyflakes3'; fi
 
-test: ## run the quick tests of all packages (needs only Go); ISOLATED=1 fails any test that reads the files of an installed ftagent
-	$(GO) test $(if $(ISOLATED),-exec $(CURDIR)/.ci/isolated) ./...
+test: ## run the quick tests of all packages (needs only Go)
+	@$(call tier,test,$(MAKE) --no-print-directory quick)
 
 check: ## run the checks required before a merge: lint, make test as an unprivileged user, the other short tests and the main lab tests (root)
 	@test/lab/setup
-	@GO='$(GO)' MAKE='$(MAKE)' .ci/stages 'lint unit-virtual' test-as-user '-j2 -O race-concurrent unit' lab-stories
+	@$(call tier,check,MAKE='$(MAKE)' .ci/stages 'unit-virtual lint' quick-as-user '-j2 -O race-concurrent unit' lab-stories)
 
 # $(call pieces,TIER) runs those pieces of a long test tier that have no saved result yet.
-pieces = GOFLAGS="$$($(GO) env GOFLAGS) -trimpath -count=1 -vet=off" \
-	$(TIERS) -only '$(value ONLY)' -again '$(value AGAIN)' $(if $(RESULTS),-results '$(RESULTS)') $(if $(TABLE),-table) $1
+pieces = GOFLAGS='$(GOFLAGS) -count=1 -vet=off' \
+	$(TIERS) -only '$(value ONLY)' -again '$(value AGAIN)' -results '$(RESULTS)' $(if $(TABLE),-table) $1
 
 check-long: ## run or resume the long tests: make check-long [ONLY=regexp] [AGAIN=regexp|failed] [TABLE=1] (root, hours)
 	@$(if $(TABLE),,FTLAB_SYSTEM=debian13 test/lab/setup &&) $(call pieces,long)

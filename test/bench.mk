@@ -37,5 +37,5 @@ bench-leader: ## time ftctl, the API and the web UI with 204 and 2,040 guests; R
 
 HOSTS ?= 100
 scale: ## measure a cluster of agents on this machine, including the loss of its leader: make scale [HOSTS=100]
-	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/scale
+	@$(GO) build -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/scale
 	@exec bin/scale -hosts $(HOSTS)

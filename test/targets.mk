@@ -2,6 +2,15 @@
 
 # $(call marked,MARK,DIR) is a regular expression for the tests under DIR that have the comment //test:MARK.
 marked = $(or $(shell $(TIERS) marked $1 $2),$(error no test in $2 is marked $1))
+# RESULTS holds the results of the long tiers, and the times of all tests.
+RESULTS ?= .results
+TIMES ?= $(abspath $(RESULTS))/times/other
+# $(call go-test,SUFFIX) is go test, with a line for each package and the failures at the end. It records the tests' times in a file
+# that is named after the target and SUFFIX. make lint vets.
+go-test = $(TOOL) gotestsum --format $(or $2,pkgname) --format-icons text --format-hide-empty-pkg --hide-summary=skipped --jsonfile '$(TIMES)/$@$1.json' -- -vet=off
+verbose-test = $(call go-test,,standard-verbose)
+# $(call tier,NAME,COMMAND) runs a tier's command, and then prints its slowest tests and how many tests it has left out.
+tier = export TIMES='$(abspath $(RESULTS))/times/$1'; rm -rf "$$TIMES"; $2; code=$$?; $(TIERS) times "$$TIMES" && exit $$code
 # The timeout includes the time that tests spend waiting for a CPU, so check-long raises it for the tests that it runs at the
 # lowest priority.
 UNIT_TIMEOUT ?= 80m
@@ -21,46 +30,50 @@ VIRTUAL := ./internal/agent ./internal/host/protect ./test/scale
 # These packages do the arithmetic of TLS handshakes, and are compiled without the race detector. They share no memory, and would
 # account for a third of the run time if they were instrumented.
 RACE_MATH := $(addprefix crypto/internal/fips140/,bigmod edwards25519/field mlkem nistec/fiat)
-RACE_TEST = $(GO) test -race $(RACE_MATH:%=-gcflags=%=-race=false) -timeout $(UNIT_TIMEOUT) -run .
+race-test = CGO_ENABLED=1 $(call go-test,$1) -race $(RACE_MATH:%=-gcflags=%=-race=false) -timeout $(UNIT_TIMEOUT) -run .
 
 # GATE is a regular expression for the tests that make test may skip, and that make check must therefore run.
 GATE = $(or $(shell $(TIERS) gate),$(error found no tests that are reserved for make check))
 # $(call TIERED,PACKAGES) lists those of PACKAGES that exclude some tests from make test. Passing -run enables these tests.
 TIERED = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $1 | awk '/ .*ftagent\/internal\/base\/tier/ { print $$1 }'
 
-.PHONY: unit unit-virtual test-as-user unit-long race race-concurrent race-real race-virtual page-test mixed
+.PHONY: quick quick-as-user unit unit-virtual unit-long race race-concurrent race-real race-virtual page-test mixed
+
+quick:
+	@$(go-test) ./...
+
+# The tests must also pass without root, and must not read the files of an installed ftagent.
+quick-as-user:
+	@.ci/as-user $(go-test) -exec '$(CURDIR)/.ci/isolated' ./...
 
 # Together, unit, unit-virtual and race-concurrent run the tests that make test leaves to make check.
 unit:
-	@$(GO) test -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))))
-	$(GO) test -tags libvirt_native -run . ./internal/machine/virt ./cmd/ftagent
+	@$(go-test) -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))))
+	@$(call race-test,-native) -tags libvirt_native ./internal/machine/virt ./cmd/ftagent
 
-# In virtual time, a second CPU would mostly wait for the first.
+# In virtual time, a second CPU would mostly wait for the first, and the agents' files need no disk.
 unit-virtual:
-	@$(GO) test -cpu 1 -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(VIRTUAL) $(RACELESS)))
-
-test-as-user:
-	GO='$(GO)' .ci/as-user make test ISOLATED=1
+	@$(go-test) -exec 'env TMPDIR=/dev/shm' -cpu 1 -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(VIRTUAL) $(RACELESS)))
 
 unit-long:
-	$(GO) test -timeout $(UNIT_TIMEOUT) -run '$(LONG)' ./...
+	@$(go-test) -timeout $(UNIT_TIMEOUT) -run '$(LONG)' ./...
 
 race: race-concurrent race-real race-virtual ## run the tests that do not need root with the race detector; an empty RACE_SLOW= adds the long tests
 
 race-concurrent:
-	$(RACE_TEST) -skip '$(RACE_SLOW)' $(CONCURRENT)
-	$(RACE_TEST) -run '$(GOROUTINES)' $$($(TIERS) packages goroutines ./internal)
+	@$(race-test) -skip '$(RACE_SLOW)' $(CONCURRENT)
+	@$(call race-test,-goroutines) -run '$(GOROUTINES)' $$($(TIERS) packages goroutines ./internal)
 
 race-real:
-	$(RACE_TEST) -skip '$(RACE_SLOW)' $(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))
+	@$(race-test) -skip '$(RACE_SLOW)' $(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))
 
 race-virtual:
-	$(RACE_TEST) -skip '$(GOROUTINES)$(if $(RACE_SLOW),|$(RACE_SLOW))' -cpu 1 $(VIRTUAL)
+	@$(race-test) -skip '$(GOROUTINES)$(if $(RACE_SLOW),|$(RACE_SLOW))' -cpu 1 $(VIRTUAL)
 
 page-test: ## test the web UI in headless Chromium: make page-test [RUN=regexp] [SHOTS=directory for screenshots]
 	@command -v chromium >/dev/null || { apt-get -qq update && apt-get -qq install -y --no-install-recommends chromium >/dev/null; }
 	$(if $(SHOTS),@mkdir -p $(SHOTS))
-	$(GO) test -tags lab -count=1 -p 1 -timeout $(UNIT_TIMEOUT) -run 'TestBrowser.*$(RUN)' ./internal/monitor/webui ./test/demo $(if $(SHOTS),-shots $(abspath $(SHOTS)))
+	$(go-test) -tags lab -count=1 -p 1 -timeout $(UNIT_TIMEOUT) -run 'TestBrowser.*$(RUN)' ./internal/monitor/webui ./test/demo $(if $(SHOTS),-shots $(abspath $(SHOTS)))
 
 mixed: ## run agents of the previous release together with the current code in one cluster, upgrade it host by host and roll it back (needs the git history)
-	$(GO) test -tags lab -v -count=1 -timeout 40m ./test/mixed
+	$(verbose-test) -tags lab -count=1 -timeout 40m ./test/mixed

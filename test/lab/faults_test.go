@@ -334,7 +334,7 @@ func TestVirtOnRealLibvirt(t *testing.T) {
 		t.Cleanup(func() { _ = labErr("exec", "host-a", "ip", "link", "del", ft.COLOBridge) })
 	}
 	cmd := exec.Command("go", "test", "-tags", "lab,libvirt_native", "-count=1", "-v", "-run", "^TestLab", "../../internal/machine/virt")
-	cmd.Env = append(os.Environ(), "FTLAB_SOCKET="+filepath.Join(dir, "run", "host-a", "libvirt", "libvirt-sock"),
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "FTLAB_SOCKET="+filepath.Join(dir, "run", "host-a", "libvirt", "libvirt-sock"),
 		"FTLAB_DEST_SOCKET="+filepath.Join(dir, "run", "host-b", "libvirt", "libvirt-sock"), "FTLAB_DEST_URI=qemu+tls://host-b/system")
 	out, errs, code := command(t, cmd)
 	if code != 0 || !strings.Contains(out, "--- PASS: TestLab") || strings.Contains(out, "--- SKIP") {

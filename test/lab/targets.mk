@@ -27,8 +27,7 @@ LAB_TIMEOUT ?= 45m
 lab = $(call marked,$1,./test/lab)
 LAB_ELSEWHERE = $(call lab,long)|$(call lab,only-mixed)|$(call lab,only-backports)
 
-# gotestsum prints the logs of the failed tests in a summary at the end.
-LAB_GO_TEST = $(TOOL) gotestsum --format standard-verbose --hide-summary=skipped --packages ./test/lab -- -tags lab -count=1
+LAB_GO_TEST = $(verbose-test) ./test/lab -tags lab -count=1
 
 .PHONY: lab lab-down lab-tree lab-test lab-stories lab-rest lab-systems lab-test-long takeover chaos soak chores lab-real lab-archive kills kills-qemu qemu-relay qemu-mirror qemu-archive crashes lvm-test acceptance acceptance-upgrade machines
 
@@ -65,7 +64,7 @@ lab-systems: build ## run four lab tests on Debian 13 hosts, and one on a partly
 
 lab-test-long: build ## run the long lab tests: the failure table, COLO faults, one minute of chaos, and newer operating systems (root, 100 minutes)
 	@test/lab/setup
-	$(GO) test -tags lab -v -count=1 -timeout 3h -run '$(call lab,long)' ./test/lab
+	$(verbose-test) -tags lab -count=1 -timeout 3h -run '$(call lab,long)' ./test/lab
 	$(MAKE) --no-print-directory lab-test SYSTEM=debian13 RUN='$(call lab,long-debian13)'
 	$(MAKE) --no-print-directory lab-test SYSTEM=rhel9 RUN=TestSelftest/passes
 	$(MAKE) --no-print-directory lab-test SYSTEM=rhel9 RUN='$(call lab,rhel9)'
@@ -75,30 +74,30 @@ lab-test-long: build ## run the long lab tests: the failure table, COLO faults, 
 ROWS ?= .
 takeover: build ## compare the disks after a takeover, for every guest configuration, event and takeover method: make takeover [SYSTEM=debian13] [ROWS=regexp] [REPLICAS=2] (root)
 	@test/lab/setup
-	FTLAB_TAKEOVER='$(ROWS)' $(GO) test -tags lab -v -count=1 -timeout 4h -run '^TestTakeover$$' ./test/lab
+	FTLAB_TAKEOVER='$(ROWS)' $(verbose-test) -tags lab -count=1 -timeout 4h -run '^TestTakeover$$' ./test/lab
 
 chaos: build ## inject random faults while guests are being moved: make chaos [MINUTES=10] [SEED=1] (root)
 	@test/lab/setup
-	FTLAB_CHAOS_MINUTES=$(MINUTES) FTLAB_CHAOS_SEED=$(SEED) $(GO) test -tags lab -v -count=1 -timeout $$(($(MINUTES) + 15))m -run '^TestChaos$$' ./test/lab
+	FTLAB_CHAOS_MINUTES=$(MINUTES) FTLAB_CHAOS_SEED=$(SEED) $(verbose-test) -tags lab -count=1 -timeout $$(($(MINUTES) + 15))m -run '^TestChaos$$' ./test/lab
 
 # The soak test estimates the size of a heap from the target of its next garbage collection. GOGC scales that target, so it is
 # fixed at 100.
 soak: build ## subject four mirrored guests to random events, and verify their writes: make soak [MINUTES=10] [SEED=1] [EVENTS=regexp] [REPLICAS=2] (root)
 	@test/lab/setup
-	GOGC=100 FTLAB_SOAK_MINUTES=$(MINUTES) FTLAB_SOAK_SEED=$(SEED) FTLAB_SOAK_EVENTS='$(EVENTS)' $(GO) test -tags lab -v -count=1 -timeout $$(($(MINUTES) + 30))m -run '^TestSoak$$' ./test/lab
+	GOGC=100 FTLAB_SOAK_MINUTES=$(MINUTES) FTLAB_SOAK_SEED=$(SEED) FTLAB_SOAK_EVENTS='$(EVENTS)' $(verbose-test) -tags lab -count=1 -timeout $$(($(MINUTES) + 30))m -run '^TestSoak$$' ./test/lab
 
 chores: build ## resize, attach and detach disks, and redefine, back up and switch a guest, in random order, with a power cut after each: make chores [SEED=1] [ROUNDS=1] [KIND=plain|encrypted|rhel9] (root)
 	@test/lab/setup
-	FTLAB_CHORES_SEED=$(SEED) FTLAB_CHORES_ROUNDS=$(ROUNDS) $(GO) test -tags lab -v -count=1 -timeout $$(($(ROUNDS) * 45))m -run '^TestChoresAndPowerCuts$$/$(KIND)' ./test/lab
+	FTLAB_CHORES_SEED=$(SEED) FTLAB_CHORES_ROUNDS=$(ROUNDS) $(verbose-test) -tags lab -count=1 -timeout $$(($(ROUNDS) * 45))m -run '^TestChoresAndPowerCuts$$/$(KIND)' ./test/lab
 
 lab-real: build ## test the whole life cycle of a Debian guest with PostgreSQL: make lab-real [SYSTEM=debian13] [DISK=own,20] [DELAY=1] [LOG=always] [STEPS=regexp]; REPLICAS=2 instead reboots all of the guest's hosts (root, 20 minutes)
 	$(if $(filter-out 1 2,$(REPLICAS)),$(error REPLICAS=$(REPLICAS) must be 1 or 2))
 	@test/lab/setup
-	FTLAB_REAL_STEPS='$(STEPS)' FTLAB_REAL_LOG='$(LOG)' $(GO) test -tags lab -v -count=1 -timeout 90m -run '^TestARealGuest$(if $(filter 2,$(REPLICAS)),WithTwoReplicas)$$' ./test/lab
+	FTLAB_REAL_STEPS='$(STEPS)' FTLAB_REAL_LOG='$(LOG)' $(verbose-test) -tags lab -count=1 -timeout 90m -run '^TestARealGuest$(if $(filter 2,$(REPLICAS)),WithTwoReplicas)$$' ./test/lab
 
 lab-archive: build ## test backups with a bare QEMU, with a tiny guest, and with PostgreSQL through a site failure: make lab-archive [SYSTEM=debian13] [RUN=regexp] (root, 30 minutes)
 	@$(MAKE) --no-print-directory qemu-archive POINTS=200
-	$(GO) test -tags lab -v -count=1 -timeout 90m -run '$(or $(RUN),TestAnArchive|OutlivesItsSite|TestARollback|ReturnsFromTheArchive|ComesBack)' ./test/lab
+	$(verbose-test) -tags lab -count=1 -timeout 90m -run '$(or $(RUN),TestAnArchive|OutlivesItsSite|TestARollback|ReturnsFromTheArchive|ComesBack)' ./test/lab
 
 kills: kills-qemu ## kill a mirrored guest's QEMU, relay, replica and agents under load, and check that no acknowledged write is lost: make kills [REPLICAS=2] (root)
 	@$(MAKE) --no-print-directory soak MINUTES=4 EVENTS='is killed'
@@ -109,20 +108,20 @@ kills-qemu: qemu-relay qemu-mirror qemu-archive
 
 qemu-relay:
 	@test/lab/setup
-	$(GO) test -tags lab -count=1 -run '$(call marked,interop,./internal/relay)' ./internal/relay/server
+	$(go-test) -tags lab -count=1 -run '$(call marked,interop,./internal/relay)' ./internal/relay/server
 
 qemu-mirror:
 	@test/lab/setup
-	test/mirror/on-system $(GO) test -tags lab -v -count=1 -timeout 30m -parallel 4 ./test/mirror
+	test/mirror/on-system $(verbose-test) -tags lab -count=1 -timeout 30m -parallel 4 ./test/mirror
 
 qemu-archive:
 	@test/lab/setup
 	@hash rsync rclone ansible-playbook 2>/dev/null || { apt-get -qq update && apt-get -qq install -y --no-install-recommends rsync rclone ansible-core >/dev/null; }
-	test/mirror/on-system $(GO) test -tags lab -v -count=1 -timeout 2h -run '$(RUN)' ./test/archive $(if $(POINTS),-points $(POINTS)) $(if $(AGED),-aged $(AGED))
+	test/mirror/on-system $(verbose-test) -tags lab -count=1 -timeout 2h -run '$(RUN)' ./test/archive $(if $(POINTS),-points $(POINTS)) $(if $(AGED),-aged $(AGED))
 
 crashes: ## crash a guest that has an activity log, on disks that lose unflushed writes, with both mirroring methods: make crashes [CRASHES=125] [SYSTEM=debian13] (root)
 	@test/lab/setup
-	test/mirror/on-system $(GO) test -tags lab -v -count=1 -timeout 60m -run 'TestCrashes|TestALog|Guard' ./test/mirror -crashes $(or $(CRASHES),125)
+	test/mirror/on-system $(verbose-test) -tags lab -count=1 -timeout 60m -run 'TestCrashes|TestALog|Guard' ./test/mirror -crashes $(or $(CRASHES),125)
 
 lvm-test: build ## list, create and remove thin volumes with real LVM and libvirt, in an emulated machine
 	test/lvm/run

@@ -5,6 +5,7 @@
 //	tiers marked MARK DIR      prints a regular expression for the tests that have the mark
 //	tiers packages MARK DIR    prints the packages of the tests that have the mark
 //	tiers gate                 prints a regular expression for the tests that make test leaves to make check
+//	tiers times DIR            prints the slowest tests that go test has recorded in DIR, and counts those that did not run
 package main
 
 import (
@@ -47,17 +48,19 @@ func run(o options, command, mark, dir string) error {
 	}
 	switch command {
 	case "long":
-		return runTier(o, longPieces(tests))
+		return runTier(o, tests, longPieces(tests))
 	case "release":
-		return runTier(o, releasePieces(tree, tests))
+		return runTier(o, tests, releasePieces(tree, tests))
 	case "marked":
 		return printEach(marked(tests, mark, dir), "|", func(t test) string { return "^" + t.name + "$" })
+	case "times":
+		return printTimes(os.Stdout, tests, mark)
 	case "gate":
 		return printEach(leftToGate(tests), "|", func(t test) string { return "^" + t.name + "$" })
 	case "packages":
 		return printEach(marked(tests, mark, dir), " ", func(t test) string { return "./" + t.dir })
 	}
-	return fmt.Errorf("%q: want long, release, marked, packages or gate", command)
+	return fmt.Errorf("%q: want long, release, marked, packages, gate or times", command)
 }
 
 func printEach(tests []test, separator string, word func(test) string) error {
@@ -73,8 +76,8 @@ func printEach(tests []test, separator string, word func(test) string) error {
 	return err
 }
 
-func runTier(o options, pieces []piece) error {
-	r := runner{results: results(o.results), log: log.New(os.Stdout, "", log.Ltime), commit: describeTree, execute: executeMake}
+func runTier(o options, tests []test, pieces []piece) error {
+	r := runner{results: results(o.results), log: log.New(os.Stdout, "", log.Ltime), commit: describeTree, execute: results(o.results).executeMake}
 	only, err := regexp.Compile(o.only)
 	if err == nil && o.again != "" {
 		r.again, err = regexp.Compile(o.again)
@@ -94,5 +97,9 @@ func runTier(o options, pieces []piece) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	return errors.Join(r.run(ctx, pieces), r.results.table(os.Stdout, pieces))
+	var times []string
+	for _, p := range pieces {
+		times = append(times, r.results.timesOf(p))
+	}
+	return errors.Join(r.run(ctx, pieces), printTimes(os.Stdout, tests, times...), r.results.table(os.Stdout, pieces))
 }

@@ -48,6 +48,11 @@ func (dir results) file(p piece, ending string) string {
 	return filepath.Join(string(dir), strings.ReplaceAll(p.name, "/", "-")+ending)
 }
 
+// timesOf returns the directory in which a piece's runs of go test record their times.
+func (dir results) timesOf(p piece) string {
+	return results(filepath.Join(string(dir), "times")).file(p, "")
+}
+
 func (dir results) of(p piece) (r result, err error) {
 	content, err := os.ReadFile(dir.file(p, ".json"))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -7,6 +7,7 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -92,12 +93,17 @@ func (r runner) runIfDue(ctx context.Context, p piece) error {
 	return r.results.record(p, latest)
 }
 
-func executeMake(ctx context.Context, p piece, output *os.File) error {
+func (dir results) executeMake(ctx context.Context, p piece, output *os.File) error {
+	times, err := filepath.Abs(dir.timesOf(p))
+	if err != nil {
+		return err
+	}
 	line := "exec setsid make --no-print-directory " + p.make
 	if p.background {
 		line = "GOGC=400 exec .ci/idle make --no-print-directory " + p.make
 	}
 	cmd := exec.CommandContext(ctx, "sh", "-c", line)
+	cmd.Env = append(os.Environ(), "TIMES="+times)
 	cmd.Stdout, cmd.Stderr = output, output
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) } // the process group that setsid created
 	return cmd.Run()
