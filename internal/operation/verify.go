@@ -241,7 +241,7 @@ func (r *Runner) followVerification(s ft.Status, v *Verified) {
 	}
 	if current := v.Verification; current.Running() && current.Percent() >= v.shownPercent+10 {
 		v.shownPercent = current.Percent()
-		r.Report.Say("%s: %s", v.Called(), current.Result())
+		r.Report.Say("%s: %d%% compared", v.Called(), current.Percent())
 	}
 }
 
