@@ -140,14 +140,18 @@ func (w *simWorld) close() {
 	time.Sleep(10 * time.Minute) // the last probes, back-offs and idle connections outlive the agents
 }
 
-// Status asks the leader that a host knows, if the host could forward the request to it. The player polls the status hundreds of
-// times, and a start of ftctl and a TLS handshake for each poll would be a fifth of a scenario's cost.
-func (w *simWorld) Status(on ft.HostID) (ft.Status, error) {
+// shortcut returns the host to which a host would forward a query, if it can reach it. The player makes hundreds of queries, and a
+// TLS handshake for each would be a tenth of a scenario's cost. The operator's commands are forwarded as usual.
+func (w *simWorld) shortcut(on ft.HostID) *simHost {
 	h := w.hosts[on]
 	if leader := w.hosts[h.agent.Leadership().Leader]; leader != nil && leader.isOnline() && h.isOnline() {
-		h = leader
+		return leader
 	}
-	client, err := h.client(time.Second)
+	return h
+}
+
+func (w *simWorld) Status(on ft.HostID) (ft.Status, error) {
+	client, err := w.shortcut(on).client(time.Second)
 	if err != nil {
 		return ft.Status{}, err
 	}
@@ -161,6 +165,9 @@ func (w *simWorld) Ftctl(ctx context.Context, process Process, args []string) Re
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
 	host := w.hosts[process.On]
+	if process.User == "" {
+		host = w.shortcut(process.On)
+	}
 	var mu sync.Mutex
 	var conns []net.Conn
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -38,7 +38,7 @@ type World interface {
 // Process says where and by whom ftctl is run.
 type Process struct {
 	On   ft.HostID
-	User string
+	User string // User is empty for the player's own queries.
 	// Killed is closed to kill the process, which then sends nothing more. It may be nil.
 	Killed <-chan struct{}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,8 @@ import (
 	"net/url"
 	"sync/atomic"
 	"time"
+
+	jsonv1 "github.com/go-json-experiment/json/v1"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -247,7 +248,7 @@ func (c *Client) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 
 // decodeAnswer decodes a response from the named agent. It ignores unknown fields, which a newer agent may send.
 func decodeAnswer(name string, b []byte, out any) error {
-	if err := json.Unmarshal(b, out); err != nil {
+	if err := jsonv1.Unmarshal(b, out); err != nil {
 		return &ft.Fault{Code: ft.FaultFailed, Text: fmt.Sprintf("cannot parse the response from %s: %v", name, err), Hint: "check that ftctl and the agents have the same version"}
 	}
 	return wire.CheckAnswer(out)

@@ -18,13 +18,15 @@ type sleepers struct {
 type sleeper struct {
 	timer *time.Timer
 	until time.Time // zero means that the timer is stopped
+	// now ends the sleep at once. A timer that is due would not do, because synctest may regard the goroutine as blocked until it fires.
+	now chan struct{}
 }
 
 // sleep unlocks mu until a time (zero: never), until an earlier time that is passed to wakeBy, or until changed is closed.
 func (all *sleepers) sleep(mu *sync.Mutex, until time.Time, changed <-chan struct{}) {
 	s := all.spare
 	if s == nil {
-		s = &sleeper{timer: time.NewTimer(time.Hour)}
+		s = &sleeper{timer: time.NewTimer(time.Hour), now: make(chan struct{}, 1)}
 	}
 	all.spare = nil
 	s.timer.Stop()
@@ -34,6 +36,7 @@ func (all *sleepers) sleep(mu *sync.Mutex, until time.Time, changed <-chan struc
 	mu.Unlock()
 	select {
 	case <-s.timer.C:
+	case <-s.now:
 	case <-changed:
 	}
 	mu.Lock()
@@ -49,8 +52,16 @@ func (all *sleepers) wakeBy(at time.Time) {
 }
 
 func (s *sleeper) wakeBy(at time.Time) {
-	if !earlier(s.until, at).Equal(s.until) {
-		s.until = at
-		s.timer.Reset(time.Until(at))
+	if earlier(s.until, at).Equal(s.until) {
+		return
+	}
+	s.until = at
+	if left := time.Until(at); left > 0 {
+		s.timer.Reset(left)
+		return
+	}
+	select {
+	case s.now <- struct{}{}:
+	default: // An earlier signal has not been taken, and ends this sleep too.
 	}
 }

@@ -2,9 +2,10 @@ package qemusim
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"slices"
+
+	json "github.com/go-json-experiment/json/v1"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
