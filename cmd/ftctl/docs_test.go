@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -294,14 +295,19 @@ func invocation(root *cobra.Command, words []string) (name string, flags []strin
 	return c.CommandPath(), flags
 }
 
+// commandTree is shared, so no flags may be parsed with it.
+var commandTree = sync.OnceValue(func() *cobra.Command {
+	root := ctl.Command()
+	root.InitDefaultHelpCmd()
+	return root
+})
+
 // names checks a command within a sentence: `ftctl pause|resume`, `ftctl drain HOST --abort`.
 func names(text string) error {
 	words := strings.Fields(text)
 	first, _, _ := strings.Cut(words[1], ",")
 	for _, name := range strings.Split(first, "|") {
-		root := ctl.Command()
-		root.InitDefaultHelpCmd()
-		c, _, err := root.Find([]string{name})
+		c, _, err := commandTree().Find([]string{name})
 		if err != nil || !strings.HasPrefix(name, "-") && c.Name() != name {
 			return fmt.Errorf("no command %q", name)
 		}
@@ -462,7 +468,7 @@ func TestTroubleIsShownInTheWordsOfTheCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var words []*regexp.Regexp
+	var words []string
 	err = filepath.WalkDir("../../internal", func(file string, _ os.DirEntry, err error) error {
 		if strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go") && !strings.Contains(file, "/sim/") {
 			words = append(words, formats(t, file)...)
@@ -477,7 +483,7 @@ func TestTroubleIsShownInTheWordsOfTheCode(t *testing.T) {
 		for line := range strings.Lines(block[1]) {
 			line = alarmHead.ReplaceAllString(strings.TrimSpace(line), "")
 			shown++
-			if !slices.ContainsFunc(words, func(w *regexp.Regexp) bool { return w.MatchString(line) }) {
+			if !slices.ContainsFunc(words, func(format string) bool { return fills(line, format) }) {
 				t.Errorf("nothing in the code prints %q", line)
 			}
 		}
@@ -492,8 +498,17 @@ var (
 	verb      = regexp.MustCompile(`%[a-z]`)
 )
 
+// fills reports whether a line is a format string with values in it.
+func fills(line, format string) bool {
+	start, _, _ := strings.Cut(format, "%")
+	if !strings.HasPrefix(line, start) { // saves compiling thousands of expressions
+		return false
+	}
+	return regexp.MustCompile("^" + verb.ReplaceAllString(regexp.QuoteMeta(format), ".+") + "$").MatchString(line)
+}
+
 // formats returns the format strings of a Go file that have enough text of their own.
-func formats(t *testing.T, file string) (all []*regexp.Regexp) {
+func formats(t *testing.T, file string) (all []string) {
 	t.Helper()
 	f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
 	if err != nil {
@@ -502,8 +517,8 @@ func formats(t *testing.T, file string) (all []*regexp.Regexp) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		if l, ok := n.(*ast.BasicLit); ok && l.Kind == token.STRING {
 			text, err := strconv.Unquote(l.Value)
-			if err == nil && len(verb.ReplaceAllString(text, "")) >= 20 {
-				all = append(all, regexp.MustCompile("^"+verb.ReplaceAllString(regexp.QuoteMeta(text), ".+")+"$"))
+			if err == nil && len(text) >= 20 && len(verb.ReplaceAllString(text, "")) >= 20 {
+				all = append(all, text)
 			}
 		}
 		return true

@@ -49,6 +49,8 @@ func scripts(dir string, rewrite bool) testscript.Params {
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("NO_COLOR", "")
 			env.Setenv("GORACE", "atexit_sleep_ms=0") // otherwise each command takes a second longer with -race
+			env.Setenv("GOGC", "400")                 // with the next line, this saves a fifth of each command's CPU time
+			env.Setenv("GOMAXPROCS", "1")
 			env.Setenv("SUDO_USER", "ann")
 			env.Setenv("TZ", "UTC")
 			env.Values[agentKey{}] = new(agent)

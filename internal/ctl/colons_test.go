@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -29,10 +30,12 @@ func TestAComposedReasonIsNoChain(t *testing.T) {
 	view.Run.Moves[1].Detail = composed
 	f.plan, f.follow = view.Run.Plan, streams([]wire.RunView{view})
 	check := func(args ...string) {
-		is := ftctl(t.Context(), f, args...)
-		if all := is.stdout + is.stderr; !strings.Contains(all, shown) || strings.Contains(all, "vda: ") {
-			t.Errorf("%v: want %q in:\n%s", args, shown, all)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			is := ftctl(t.Context(), f, args...)
+			if all := is.stdout + is.stderr; !strings.Contains(all, shown) || strings.Contains(all, "vda: ") {
+				t.Errorf("%v: want %q in:\n%s", args, shown, all)
+			}
+		})
 	}
 	for _, line := range []string{"status", "pairs", "check", "events", "rebalance --yes"} {
 		check(strings.Fields(line)...)

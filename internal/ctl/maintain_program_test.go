@@ -76,8 +76,9 @@ func TestRoundWithOneFailure(t *testing.T) {
 
 // A program may leave a process behind that holds its output open.
 func TestProgramLeavesAProcess(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
-	each := "cd " + dir + "; (for _ in $(seq 3000); do [ ! -e over ] || exit; sleep 0.01; done; touch waited) & true"
+	each := "cd " + dir + "; (for _ in $(seq 300); do [ ! -e over ] || exit; sleep 0.1; done; touch waited) & true"
 	out := new(output)
 	err := runProgram(t.Context(), each+" #", "host-1", out, false)
 	if _, waited := os.Stat(filepath.Join(dir, "waited")); err != nil || waited == nil {

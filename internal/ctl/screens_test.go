@@ -122,6 +122,7 @@ func inWork(t *testing.T, hosts, racks, pairs int) working {
 	for i := range c.status.Hosts {
 		c.status.Hosts[i].Others = new(2)
 	}
+	c.status = withGuestList(c.status) // once, rather than for each request
 	return working{c}
 }
 

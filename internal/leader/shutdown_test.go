@@ -37,8 +37,11 @@ func (w *world) shutDown(s shutdown, what string) time.Duration {
 	w.putInstance("host-e", ft.RolePrimary, 3, withPeer("host-b"), viaRelay, s.stop)
 	w.step()
 	e.silent, e.left, e.state = true, true, ft.StateDead
-	for passed := time.Second; passed <= time.Hour; passed += time.Second {
-		w.after(time.Second)
+	for passed, tick := time.Second, time.Second; passed <= time.Hour; passed += tick {
+		w.after(tick)
+		if passed == time.Minute { // from now on, the tests count minutes
+			tick = 5 * time.Second
+		}
 		e.dark = passed > s.upFor
 		if s.meanwhile != nil {
 			s.meanwhile(w, passed)

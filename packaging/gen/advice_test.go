@@ -30,12 +30,14 @@ func TestNobodyIsToldToUnprotectAGuestToKeepItProtected(t *testing.T) {
 		}
 	}
 	code := regexp.MustCompile(`(?m)^\s*//.*|"\s*\+\s*"|\w*Unprotect\w*[(:,]|\.[uU]nprotect|\bunprotect\(`)
+	read := regexp.MustCompile(`\.(go|md|html|yml)$`)
+	word := regexp.MustCompile(`nprotect\b`)
 	check := func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !regexp.MustCompile(`\.(go|md|html|yml)$`).MatchString(path) || strings.HasSuffix(path, "_test.go") || d.Name() == "DESIGN.md" {
+		if err != nil || !read.MatchString(path) || strings.HasSuffix(path, "_test.go") || d.Name() == "DESIGN.md" {
 			return err
 		}
 		content, err := os.ReadFile(path)
-		if !strings.Contains(string(content), "nprotect") {
+		if !word.Match(content) {
 			return err
 		}
 		text := "\n" + code.ReplaceAllString(string(content), "") + "\n"
