@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/address"
 	"ftagent/internal/sim/addresssim"
@@ -130,7 +129,6 @@ func (c addressCluster) cutPowerOf(letter string) {
 }
 
 func TestAddressFollowsEveryMove(t *testing.T) {
-	tier.Quick(t)
 	for _, kind := range []ft.Mechanism{ft.MechanismMirror, ft.MechanismCOLO} {
 		t.Run(kind.String(), func(t *testing.T) {
 			withAddressHooks(t, everyone, kind, func(t *testing.T, c addressCluster) {

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/sim/addresssim"
@@ -27,7 +26,6 @@ func withWebAwayFromF(t *testing.T, f func(t *testing.T, c addressCluster)) {
 }
 
 func TestAnAutomaticFailbackKeepsTheAddress(t *testing.T) {
-	tier.Quick(t)
 	withWebAwayFromF(t, func(_ *testing.T, c addressCluster) {
 		c.hook("f").Set(ft.AddressCheck, expiredToken)
 		c.awaitProtection(ft.ProtectionLevelDegraded)

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
 )
@@ -61,7 +60,6 @@ func (c *cluster) wantNotKilled(q *qemusim.QEMU) {
 }
 
 func TestAHungGuestIsFailedOver(t *testing.T) {
-	tier.Quick(t)
 	withWebOn(t, "abcf", autoFailover, func(t *testing.T, c *cluster) {
 		c.freezeWeb()
 		var said string

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
 )
@@ -31,7 +30,6 @@ func (c *cluster) wasBooted() bool {
 }
 
 func TestTheErrorPolicyLastsAsLongAsTheProtection(t *testing.T) {
-	tier.Quick(t)
 	withWebOn(t, "abf", autoFailover, func(t *testing.T, c *cluster) {
 		c.awaitErrorPolicies(0, "f", map[string]string{"vda": "stop"})
 
@@ -57,7 +55,6 @@ func TestTheErrorPolicyLastsAsLongAsTheProtection(t *testing.T) {
 }
 
 func TestAGuestThatHasReceivedAnIOErrorIsBooted(t *testing.T) {
-	tier.Quick(t)
 	withRequired(t, func(t *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.BreakDisks() })
 		c.webIsOn("b", "")

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/base/tier"
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
@@ -291,7 +290,6 @@ func (c *cluster) hasPair(name string) bool {
 // Nothing but the end of the operation's run keeps the second guest from being protected, so this test fails for any build that
 // ignores a cancellation.
 func TestNoStepBeginsAfterACancellation(t *testing.T) {
-	tier.Quick(t)
 	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
 		c.startUnprotected("db", "mail", "shop")
 		c.sim.SlowCopies(5 * time.Second)

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/worker"
@@ -39,7 +38,6 @@ func (c *cluster) healthOfWeb(host string) ft.ReplicationHealth {
 
 // Apart from a sweep and the rounds of recent writes, only the guest's QEMU is asked, every two seconds, whether it hangs.
 func TestAnIdleGuestIsSeldomAsked(t *testing.T) {
-	tier.Quick(t)
 	withIdle(t, func(t *testing.T, c *cluster) {
 		asked := map[string][]string{}
 		for _, host := range []string{"f", "b"} {
@@ -198,7 +196,6 @@ func TestWhatHappensToAGuestAtRestIsNoticed(t *testing.T) {
 
 // A guest that runs for libvirt and is paused for the watch counts as paused by its agent, which is a critical alarm.
 func TestAResumedGuestIsNotReportedAsPaused(t *testing.T) {
-	tier.Quick(t)
 	withIdle(t, func(t *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Run = "paused"; d.QEMU.Emit(qmp.EventStop, "{}") })
 		c.catch(2*protect.WatchEvery, 10*time.Millisecond, "a poll finds the pause", func() bool { return c.healthOfWeb("f").Paused })

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -38,7 +37,6 @@ func withStoppedBatch(t *testing.T, f func(t *testing.T, c *cluster)) {
 }
 
 func TestAStartBeyondTheMemoryLimitIsRefused(t *testing.T) {
-	tier.Quick(t)
 	withStoppedBatch(t, func(_ *testing.T, c *cluster) {
 		const refusal, warning = "host-c is 516 MiB of memory short to run it", "host-c will be 516 MiB beyond its memory limit"
 		c.startSized("c", "filler", 900)

@@ -36,7 +36,7 @@ import (
 // The data that each release has stored opens completely. test/stored/README.md says what each recording contains. The expected
 // content comes from that story, and from what the release's own ftctl printed.
 func TestStoredDataOfEachReleaseOpens(t *testing.T) {
-	tier.Quick(t)
+	tier.Check(t)
 	for _, name := range stored.Clusters(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

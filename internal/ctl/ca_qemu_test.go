@@ -13,6 +13,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
@@ -157,6 +158,7 @@ func (c *releasedCluster) run(t *testing.T, root string, args ...string) (string
 
 // One command gives QEMU its own key and ends the one that it had. It is not done before each host has given up the old CA.
 func TestARotationRepairsAReleasedCluster(t *testing.T) {
+	tier.Check(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newReleasedCluster(t)
 		b := filepath.Join(c.dir, "host-b")

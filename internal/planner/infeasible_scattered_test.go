@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 
@@ -57,6 +58,7 @@ func inPieces(rnd *rand.Rand) ft.Snapshot {
 
 // If it is proven that a secondary never moves, no order of moves moves it.
 func TestScatteredIsAProof(t *testing.T) {
+	tier.Check(t)
 	proofs, beyond, counted := 0, 0, 0
 	for seed := range uint64(12000) {
 		s := nearlyFull(rand.New(rand.NewPCG(seed, 3)))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 )
@@ -13,6 +14,7 @@ import (
 // timing computes the same durations as the timetable. retime returns plans that are valid one move after
 // another, have the same number of moves and take no longer; some take less.
 func TestRetime(t *testing.T) {
+	tier.Check(t)
 	plans, better, underRules := 0, 0, 0
 	for seed := range uint64(3000) {
 		rnd := rand.New(rand.NewPCG(seed, 9))

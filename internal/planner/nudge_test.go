@@ -6,12 +6,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 )
 
 // Free capacity that no guest fits into and that no move changes must not affect the plan of a tight cluster, where one move
 // more or less changes all the moves that follow.
 func TestCapacityThatNoGuestFitsInto(t *testing.T) {
+	tier.Check(t)
 	for seed := range uint64(6) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
 		s := cluster(12, 3, 0.02, false, seed)

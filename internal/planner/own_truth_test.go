@@ -58,6 +58,7 @@ func TestTruthOfPairsWithTheirOwnSeparation(t *testing.T) {
 
 // The same for groups.
 func TestTruthOfGroupsWithTheirOwnSeparation(t *testing.T) {
+	tier.Check(t)
 	eachSeed(t, 100, 30, func(seed uint64) (moved bool) {
 		rnd := rand.New(rand.NewPCG(seed, 11))
 		s := wired(rnd, tiny(rnd))

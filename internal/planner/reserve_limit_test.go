@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/reserve"
@@ -106,6 +107,7 @@ func fullestSupposed(t testing.TB, hosts, racks int, mode ft.ReserveMode) float6
 
 // With the reserve for one failure, guests can fill nearly all racks but one.
 func TestOneFailureNearlyReachesTheLimit(t *testing.T) {
+	tier.Check(t)
 	for _, shape := range reserveShapes {
 		hosts, racks := shape[0], shape[1]
 		want := 0.95 * float64(racks-1) / float64(racks)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/planner"
@@ -114,6 +115,7 @@ func TestDrillsAgreeWithTheReserve(t *testing.T) {
 }
 
 func TestPlacedGuestsKeepTheReserve(t *testing.T) {
+	tier.Check(t)
 	rapid.Check(t, func(t *rapid.T) {
 		s := clustersWithReserve(t)
 		o := planner.PlaceOptions{Copies: 40, Replicas: rapid.IntRange(1, 2).Draw(t, "replicas"), Others: 2}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/planner"
@@ -173,6 +174,7 @@ func TestRepairAfterAFailback(t *testing.T) {
 }
 
 func TestRepairMatchesBruteForce(t *testing.T) {
+	tier.Check(t)
 	rnd := rand.New(rand.NewPCG(1, 1))
 	var possible, complete, shortest int
 	for range 600 {

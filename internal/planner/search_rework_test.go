@@ -94,6 +94,7 @@ func TestFreeingCapacityKeepsToTheSlack(t *testing.T) {
 
 // Rework removes detours from plans that do not need them.
 func TestReworkSavesDetours(t *testing.T) {
+	tier.Check(t)
 	for _, seed := range []uint64{0, 1, 5} {
 		w := newWorld(fdmatrix.Build(cluster(12, 3, 0.015, false, seed)), Options{})
 		m, items := newModel(w), w.pairsToMove()
@@ -191,6 +192,7 @@ func TestSolveGivesUpSoon(t *testing.T) {
 // A plan with many detours also improves near its end, because of searches that are not aborted for their
 // number of moves. Without them, this plan has 172 moves.
 func TestReworkManyDetours(t *testing.T) {
+	tier.Check(t)
 	w := newWorld(fdmatrix.Build(clusterOf(mixed, 20, 4, 0.0075, false, 7)), Options{})
 	w.optimal(levelLoad)
 	if left := len(w.pairsToMove()); left > 0 || len(w.hops) > 150 {

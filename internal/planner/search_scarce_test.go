@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 )
@@ -40,6 +41,7 @@ func traded(rnd *rand.Rand, hosts, racks int, free ft.Resources) ft.Snapshot {
 // If a host of a nearly full cluster is drained, large secondaries that only change places move before small ones that use up
 // capacity permanently. So only pairs on the drained host are left, and the reason says how many of them would fit.
 func TestChangesOfPlaceComeFirst(t *testing.T) {
+	tier.Check(t)
 	for seed, most := range map[uint64]int{2: 6} {
 		s := traded(rand.New(rand.NewPCG(seed, 17)), 12, 3, ft.Resources{CPU: 1, MemoryMiB: 2})
 		s.Hosts[4].Draining = true

@@ -3,12 +3,14 @@ package planner
 import (
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/fdmatrix"
 )
 
 // If hardly any two secondaries have the same size, the first rounds find nothing useful. But one of the
 // variants leaves no pair if it may run to its end, also when it starts where the rounds ended.
 func TestVaryGoesToTheEnd(t *testing.T) {
+	tier.Check(t)
 	m := newModel(newWorld(fdmatrix.Build(clusterOf(mixed, 12, 4, 0.0075, false, 1)), Options{}))
 	first := newTrials(m, variants, 0, nil)
 	first.runRounds()
@@ -27,6 +29,7 @@ func TestVaryGoesToTheEnd(t *testing.T) {
 
 // Searches run ahead of their turn. Once an earlier one is good enough, their results do not count.
 func TestRoundsEndInTurn(t *testing.T) {
+	tier.Check(t)
 	m := newModel(newWorld(fdmatrix.Build(clusterOf(mixed, 12, 4, 0.0075, false, 1)), Options{}))
 	first := newTrials(m, variants, 0, nil)
 	first.run(first.prepare(0, 2, nil), m.quickWork(), 0, first.done)

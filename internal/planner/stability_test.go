@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 )
@@ -220,6 +221,7 @@ func staying(plan, other ft.Plan) int {
 // If a plan is cut short, the next plan needs no more moves than were left, and leaves no more problems than
 // the first would have. Planning again after that gives an empty plan.
 func TestPlansCutShort(t *testing.T) {
+	tier.Check(t)
 	cut := 0
 	for seed := range uint64(1500 * *moreTruth) {
 		rnd := rand.New(rand.NewPCG(seed, 31))

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 )
@@ -147,6 +148,7 @@ func eachSeed(t *testing.T, clusters, atLeast int, check func(seed uint64) (move
 // For a small cluster, no sequence of moves leaves fewer violations than the plan, or as few with fewer
 // moves.
 func TestTruthOfSmallClusters(t *testing.T) {
+	tier.Check(t)
 	eachSeed(t, 2000, 500, func(seed uint64) (moved bool) {
 		return checkTruth(t, tiny(rand.New(rand.NewPCG(seed, 7))), fmt.Sprint("seed ", seed))
 	})
@@ -154,6 +156,7 @@ func TestTruthOfSmallClusters(t *testing.T) {
 
 // The same if fault domains cross: racks, power feeds and switches.
 func TestTruthOfCrossingDomains(t *testing.T) {
+	tier.Check(t)
 	eachSeed(t, 2000, 300, func(seed uint64) (moved bool) {
 		rnd := rand.New(rand.NewPCG(seed, 8))
 		s := tiny(rnd)
@@ -174,6 +177,7 @@ func TestTruthOfCrossingDomains(t *testing.T) {
 // TestTruthOfEveryPlacement tries every cluster with four hosts in two racks, each with capacity for one secondary or none, and
 // three pairs with their secondaries anywhere. The primaries are on a and c.
 func TestTruthOfEveryPlacement(t *testing.T) {
+	tier.Check(t)
 	for code := range 1 << 4 * 64 * 4 {
 		s := ft.Snapshot{Version: 1, Policy: ft.DefaultPolicy()}
 		x := code

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 
@@ -458,6 +459,7 @@ func sum(all []int) int {
 
 // The order of the input does not change any answer, and no function changes its input.
 func TestWhatIfOrderOfInput(t *testing.T) {
+	tier.Check(t)
 	rapid.Check(t, func(t *rapid.T) {
 		s := clusters(t)
 		other := s

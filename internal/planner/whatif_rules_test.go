@@ -28,6 +28,7 @@ func requested(rnd *rand.Rand) (ft.Snapshot, planner.Options) {
 // secondary to a host that can take it is a valid plan on its own. No plan uses a host that Explain excludes, unless other
 // moves free up capacity or solve the conflict with a rule.
 func TestExplainWithRepairsAndDrains(t *testing.T) {
+	tier.Check(t)
 	took, refused, went := 0, 0, 0
 	for seed := range uint64(800 * *moreTruth) {
 		rnd := rand.New(rand.NewPCG(seed, 41))

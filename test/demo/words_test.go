@@ -116,6 +116,7 @@ func (o *owner) keepLooking() {
 }
 
 func newOwnerWho(t *testing.T, meanwhile func(*owner)) *owner {
+	tier.Check(t)
 	room, err := build(t.TempDir(), replicatedPairs(0))
 	if err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ownership"
 )
@@ -186,6 +187,7 @@ func recordKey(g ownership.Guest) string {
 }
 
 func TestTheRecordMatchesTheDisks(t *testing.T) {
+	tier.Check(t)
 	for name, first := range map[string]guestScenario{
 		"one replica, two takeovers":         newGuestScenario(1, budget{resyncs: 1, takeovers: 2}),
 		"one replica, protected again":       newGuestScenario(1, budget{resyncs: 2, requests: 2}),

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
@@ -111,6 +112,7 @@ func checkNamesakes(before, after *namesakes) error {
 }
 
 func TestNothingPassesToANamesake(t *testing.T) {
+	tier.Check(t)
 	var actions []action[namesakes]
 	for _, step := range []struct {
 		text  string

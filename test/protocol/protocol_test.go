@@ -1,8 +1,13 @@
 package protocol
 
-import "testing"
+import (
+	"testing"
+
+	"ftagent/internal/base/tier"
+)
 
 func TestTheInvariantsHold(t *testing.T) {
+	tier.Check(t)
 	for name, m := range map[string]Model{
 		"one replica that moves":   {Hosts: 3, Replicas: 1, More: 2, Leases: true},
 		"two replicas that rejoin": {Hosts: 3, Replicas: 2, More: 2, Leases: true},

@@ -17,6 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/agent"
+	"ftagent/internal/base/tier"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/sim/memnet"
 	"ftagent/internal/sim/virtsim"
@@ -88,6 +89,7 @@ func profiler(t *testing.T) (turn func()) {
 // All hosts report to a new leader at once, even those that are just reporting to the dead one. Time is virtual, so the
 // figures do not depend on this machine: each host has as much CPU as it needs.
 func TestNewLeaderIsFollowed(t *testing.T) {
+	tier.Check(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(memoryMax))
 	profile := profiler(t)

@@ -15,6 +15,7 @@ import (
 
 // Whichever disk is detached, and whatever is attached next, the guest keeps its replica and can be switched to it.
 func TestASwitchoverAfterADetach(t *testing.T) {
+	tier.Check(t)
 	const uuid = protecttest.GuestUUID
 	for n := range 3 {
 		for _, next := range []string{"nothing", "another disk", "one of the same name"} {

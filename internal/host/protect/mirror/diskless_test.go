@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
@@ -105,6 +106,7 @@ func TestAGuestGoesOnFromItsReplica(t *testing.T) {
 
 // Whichever step fails, no write passes the guest's own images before that is recorded, and the switchover finishes the rest.
 func TestGoingDisklessMayFailAnywhere(t *testing.T) {
+	tier.Check(t)
 	withEachFault(t, func(t *testing.T, f *fault) {
 		w := withReplica(t, withVariables(1))
 		keepConnected(t, w)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/sim/protecttest"
@@ -119,6 +120,7 @@ func TestTheEarlierStateIsStartedAfterAnUnfinishedResync(t *testing.T) {
 }
 
 func TestTheUndoContinuesAfterAnyFailedCommand(t *testing.T) {
+	tier.Check(t)
 	for n, more := 0, true; more && !t.Failed(); n++ {
 		withOutdatedOnX(t, withVariables(2), func(o outdatedOnX) {
 			t := o.t

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
@@ -24,6 +25,7 @@ func withReplica(t *testing.T, d qemusim.Definition) *protecttest.World {
 
 // Nothing that is done to a guest's replica resumes a guest that its owner has paused.
 func TestAPausedGuestStaysPaused(t *testing.T) {
+	tier.Check(t)
 	order := func(from, to ft.HostID) func(*testing.T, *protecttest.World) error {
 		return func(t *testing.T, w *protecttest.World) error {
 			_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(from, to), false)

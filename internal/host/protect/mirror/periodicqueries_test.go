@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/trim"
@@ -127,6 +128,7 @@ func (w *withMedium) outdateReplica() {
 }
 
 func TestNoTimerMakesQEMULookUpAnUncachedMedium(t *testing.T) {
+	tier.Check(t)
 	isProtected := func(w *withMedium) bool { return w.health().Protection == ft.ProtectionProtected }
 	for name, tt := range map[string]struct {
 		prepare   func(*withMedium)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
@@ -60,6 +61,7 @@ func TestNoSwitchoverDuringAJob(t *testing.T) {
 
 // A backup that begins at any moment before the guest's memory is sent stays intact, and the guest stays.
 func TestABackupThatBeginsDuringASwitchover(t *testing.T) {
+	tier.Check(t)
 	for _, pull := range []bool{false, true} {
 		for n, more := 0, true; more; n++ {
 			synctest.Test(t, func(t *testing.T) {
