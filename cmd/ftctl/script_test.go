@@ -11,6 +11,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ctl"
 )
 
@@ -30,6 +31,7 @@ func TestMain(m *testing.M) {
 //	prints FILE ftctl ARGS…  checks the output against the file, as for documents
 //	stepped                  advances the running plan by one step
 func TestScripts(t *testing.T) {
+	tier.Check(t)
 	results := t.TempDir()
 	t.Cleanup(func() { validateResults(t, results) }) // The scripts run in parallel, after this function has returned.
 	params := scripts("testdata/script", *rewrite)
