@@ -31,6 +31,7 @@ func suspendFor(ctx context.Context, t *testing.T, w *protecttest.World, d time.
 // While the mirroring is suspended, libvirt can work on the disks as on those of any guest. Then the replica gets what has
 // changed, or everything if the disk is another one.
 func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
+	tier.Check(t)
 	shapes := maps.Clone(protecttest.MirrorShapes)
 	shapes["by an I/O thread of a newer QEMU"] = protecttest.MirrorShapes["by an I/O thread"]
 	for shape, d := range shapes {

@@ -64,6 +64,7 @@ func healthAfterUpdates(t *testing.T, w *protecttest.World, e *protecttest.Agent
 
 // A disk that is attached to a mirrored guest is reported, and then copied, too, while the other disks keep their replica.
 func TestADiskIsAttached(t *testing.T) {
+	tier.Check(t)
 	for name, d := range protecttest.MirrorShapes {
 		for place := range len(d.Disks) + 1 {
 			t.Run(fmt.Sprint(name, ", as number ", place), func(t *testing.T) {
