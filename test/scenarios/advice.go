@@ -95,6 +95,7 @@ func (p *player) prepareFor(refused *command) {
 // followStatus runs the command that the status suggests for g, and checks that the guest's status changes as a result.
 func (p *player) followStatus(g *guest) {
 	if p.guestStatus(g).Help.Line == "" { // offering no advice may be correct
+		p.noteSkip("advice", "the status suggests nothing")
 		return
 	}
 	if !p.until(noticedWithin, p.calm) {
@@ -121,6 +122,7 @@ func (p *player) followStatus(g *guest) {
 			return
 		}
 	case len(words) == 0:
+		p.noteSkip("advice", "the status suggests nothing")
 		return
 	default:
 		p.skip("advice", "the player cannot run the suggested command")

@@ -43,6 +43,9 @@ func (p *player) hang(g *guest, action Action) {
 
 // release ends the hangs. A process that was killed in the meantime exits.
 func (p *player) release() {
+	if len(p.hung) == 0 {
+		p.noteSkip("release", "nothing hangs")
+	}
 	for _, process := range p.hung {
 		if !p.isOff(process.host) {
 			p.act(process.guest, process.host, Release, "")

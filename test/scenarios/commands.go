@@ -23,6 +23,9 @@ const (
 	patience = 45 * time.Second
 )
 
+// untruthful is the reason for skipping a command that truthful rejects.
+const untruthful = "the operator would vouch for something untrue"
+
 // command is one run of ftctl. Its Result and took are set when done is closed.
 type command struct {
 	Result
@@ -108,6 +111,9 @@ func (p *player) begin(args Step) *command {
 		answer = "--dry-run"
 	}
 	if changes(args) && !args.has(answer) {
+		if answer == "--dry-run" {
+			p.countSkip(untruthful)
+		}
 		args = withFlag(args, answer)
 	}
 	p.joint.begins(args, p.subjects(args))

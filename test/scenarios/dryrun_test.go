@@ -72,6 +72,7 @@ var movesGuests = []choice{
 }
 
 func TestDryRunsMatchRealRuns(t *testing.T) {
+	tally := countSkips(t)
 	for name, text := range map[string]string{"every kind of work": everyKindOfWork, "loss and maintenance": lossAndMaintenance} {
 		list, err := Parse(text)
 		must(t, err)
@@ -79,7 +80,7 @@ func TestDryRunsMatchRealRuns(t *testing.T) {
 	}
 	// These scenarios take about three times as long as other random ones.
 	for seed := *from; seed < *from+max(*count/3, 1); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareRuns(t, drawCommands(seed)) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { tally.add(compareRuns(t, drawCommands(seed))) })
 	}
 }
 
@@ -99,7 +100,7 @@ func drawCommands(seed uint64) List {
 }
 
 // compareRuns plays a scenario, and precedes each of its commands with a dry run. The step "release" ends all drains.
-func compareRuns(t *testing.T, list List) {
+func compareRuns(t *testing.T, list List) (progress Progress) {
 	tier.Check(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -124,14 +125,20 @@ func compareRuns(t *testing.T, list List) {
 			}
 		}
 		p.checkEvents()
-		outcome{list, story.String(), p.failure}.report(t)
+		progress = Progress{list, p.skipped}
+		outcome{progress, story.String(), p.failure}.report(t)
 	})
+	return progress
 }
 
 // compare runs a command as a dry run and then for real, and checks the prediction.
 func (p *player) compare(args Step) {
-	// The player would run the dry run of standalone on another host than the real command.
-	if !p.truthful(args) || args[0] == "standalone" {
+	if !p.truthful(args) {
+		p.countSkip(untruthful)
+		return
+	}
+	if args[0] == "standalone" {
+		p.countSkip("the dry run of standalone would run on another host than the real command")
 		return
 	}
 	p.until(noticedWithin, func() bool { return len(p.status().Guests) >= len(p.guests) })

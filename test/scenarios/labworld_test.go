@@ -40,9 +40,9 @@ func (p *labPlayer) play(t *testing.T, list List, skips Skips) {
 	list = slices.DeleteFunc(list, func(s Step) bool { return s[0] == simulated })
 	w := newLabWorld(t, list)
 	w.startArchive(t, &p.points)
-	played, err := Play(w, list, skips, t.Output())
+	progress, err := Play(w, list, skips, t.Output())
 	if err != nil {
-		t.Errorf("%v\n\nThe list:\n%s", err, played)
+		t.Errorf("%v\n\nThe list:\n%s", err, progress.Steps)
 	}
 	files, _ := filepath.Glob(w.file("*", "log/ftagent*.log"))
 	for _, file := range files {

@@ -14,8 +14,8 @@ var (
 	planID   = regexp.MustCompile(`p-[0-9a-f]{12}`)
 )
 
-// resolve replaces the guest keys and roles in a step with the current names of the guests and hosts. It reports false if one
-// of them does not exist.
+// resolve replaces the guest keys and roles in a step with the current names of the guests and hosts. If one of them does not
+// exist, it skips the step and reports false.
 func (p *player) resolve(step Step) (Step, bool) {
 	resolved := slices.Clone(step)
 	for i, word := range step {
@@ -29,12 +29,17 @@ func (p *player) resolve(step Step) (Step, bool) {
 			p.logf("  %s is %q", word, resolved[i])
 		case !guestKey.MatchString(word) || step[0] == "guest":
 		case p.guest(word) == nil:
+			p.skip(step[0], "it names a guest that does not exist")
 			return nil, false
 		default:
 			resolved[i] = p.guest(word).name
 		}
 	}
-	return resolved, !resolved.has("")
+	if resolved.has("") {
+		p.skip(step[0], "it names a role that nothing has")
+		return nil, false
+	}
+	return resolved, true
 }
 
 // named returns what a role stands for: a stored plan, an operation, a guest as HOST/DOMAIN, or a host. It returns an empty string if

@@ -191,6 +191,9 @@ func (p *player) act(g *guest, on ft.HostID, action Action, argument string) boo
 	err := p.world.Act(on, g.uuid, action, argument)
 	if err != nil {
 		p.logf("  %s on %s: %v", action, on, err)
+		for _, verb := range []string{"guest", "virsh", "start-and-lose"} { // Other steps have their own reason.
+			p.noteSkip(verb, "libvirt has refused it")
+		}
 	}
 	p.observe()
 	return err == nil

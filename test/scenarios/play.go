@@ -16,7 +16,8 @@ type player struct {
 	world      World
 	transcript io.Writer
 	skips      Skips
-	step       Step // the step that is being played; nil in the final phase
+	skipped    map[string]int // the number of skips for each reason
+	step       Step           // the step that is being played; nil in the final phase
 	// guests lists all guests in the order of their creation, including the deleted ones.
 	guests []*guest
 	// outages lists the hosts that are powered off, cut off or without their agent, oldest outage first.
@@ -60,12 +61,18 @@ type player struct {
 }
 
 func newPlayer(world World, skips Skips, transcript io.Writer) *player {
-	return &player{world: world, transcript: transcript, skips: skips, cancelledAt: map[string]time.Time{}}
+	return &player{world: world, transcript: transcript, skips: skips, skipped: map[string]int{}, cancelledAt: map[string]time.Time{}}
 }
 
-// Play plays the steps of a scenario and then the final phase, and writes what happens to transcript. It returns the steps that
-// it has played and the first error, which is a Finding, ErrSkipped or a failure of the world itself.
-func Play(world World, list List, skips Skips, transcript io.Writer) (List, error) {
+// Progress says how much of a scenario was played.
+type Progress struct {
+	Steps   List           // the steps up to the first error
+	Skipped map[string]int // the number of skips for each reason
+}
+
+// Play plays the steps of a scenario and then the final phase, and writes what happens to transcript. It returns its progress
+// and the first error, which is a Finding, ErrSkipped or a failure of the world itself.
+func Play(world World, list List, skips Skips, transcript io.Writer) (Progress, error) {
 	p := newPlayer(world, skips, transcript)
 	defer p.interruptAll()
 	p.awaitLeader()
@@ -77,20 +84,20 @@ func Play(world World, list List, skips Skips, transcript io.Writer) (List, erro
 			p.playWithPromises(resolved)
 			p.checkProtected()
 			p.checkServing()
-		} else {
-			p.skip(step[0], "it names a guest or a role that does not exist")
 		}
 		if p.failure != nil {
-			return list[:i+1], p.failure
+			return Progress{list[:i+1], p.skipped}, p.failure
 		}
 	}
 	p.step = nil
-	if !p.skipFinalPhase {
+	if p.skipFinalPhase {
+		p.countSkip("a disaster has left nothing for the final phase to repair")
+	} else {
 		p.logf("final phase")
 		p.finish()
 	}
 	p.checkEvents()
-	return list, p.failure
+	return Progress{list, p.skipped}, p.failure
 }
 
 func (p *player) play(s Step) {

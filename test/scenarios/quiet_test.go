@@ -94,13 +94,14 @@ wait 2
 `
 
 func TestOrdinaryActionsRaiseNoWarning(t *testing.T) {
+	tally := countSkips(t)
 	for name, steps := range map[string]string{"everyday actions": everydayActions, "a stop after a return": stopAfterReturn} {
 		list, err := Parse(steps)
 		must(t, err)
 		t.Run(name, func(t *testing.T) { playQuietly(t, list) })
 	}
 	for seed := *from; seed < *from+*count/4; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { playQuietly(t, drawOrdinary(seed)) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { tally.add(playQuietly(t, drawOrdinary(seed))) })
 	}
 }
 
@@ -117,7 +118,7 @@ func drawOrdinary(seed uint64) List {
 }
 
 // playQuietly plays a scenario, and fails if the status shows a problem at any time. The step "release" ends all drains.
-func playQuietly(t *testing.T, list List) {
+func playQuietly(t *testing.T, list List) (progress Progress) {
 	tier.Check(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -145,8 +146,10 @@ func playQuietly(t *testing.T, list List) {
 		}
 		stop()
 		p.fail(<-result)
-		outcome{list, story.String(), p.failure}.report(t)
+		progress = Progress{list, p.skipped}
+		outcome{progress, story.String(), p.failure}.report(t)
 	})
+	return progress
 }
 
 // watchForProblems reads the status until ctx ends, and returns an error that lists its problems and its degraded guests. While the

@@ -33,9 +33,14 @@ var (
 // quickScenario takes whole agents through protection, switchover and failover in make test.
 const quickScenario = "ordinary.steps"
 
-func TestWrittenScenarios(t *testing.T) { eachWritten(t, simulate) }
+func TestWrittenScenarios(t *testing.T) {
+	eachWritten(t, func(t *testing.T, list List, skips Skips) { simulate(t, list, skips) })
+}
 
-func TestRandomScenarios(t *testing.T) { eachDrawn(t, simulate) }
+func TestRandomScenarios(t *testing.T) {
+	tally := countSkips(t)
+	eachDrawn(t, func(t *testing.T, list List, skips Skips) { tally.add(simulate(t, list, skips)) })
+}
 
 func eachWritten(t *testing.T, play func(*testing.T, List, Skips)) {
 	files, err := filepath.Glob(*lists)
@@ -63,14 +68,15 @@ func eachDrawn(t *testing.T, play func(*testing.T, List, Skips)) {
 }
 
 // simulate plays a scenario in virtual time. If the scenario fails, the reported story is that of the shortest list that has
-// failed in the same way.
-func simulate(t *testing.T, list List, skips Skips) {
+// failed in the same way. The result is the progress of the original list.
+func simulate(t *testing.T, list List, skips Skips) Progress {
 	tier.Check(t)
 	t.Parallel()
-	worst := playInBubble(t, list, skips)
+	first := playInBubble(t, list, skips)
+	worst := first
 	if check := CheckOf(worst.err); check != "" && *shrink {
 		t.Logf("before it was shrunk: %v", worst.err)
-		Shrink(worst.played, func(shorter List) bool {
+		Shrink(worst.Steps, func(shorter List) bool {
 			next := playInBubble(t, shorter, SkipsPass)
 			if CheckOf(next.err) != check {
 				return false
@@ -80,18 +86,19 @@ func simulate(t *testing.T, list List, skips Skips) {
 		})
 	}
 	worst.report(t)
+	return first.Progress
 }
 
 // outcome is the result of a scenario.
 type outcome struct {
-	played List
-	story  string
-	err    error
+	Progress
+	story string
+	err   error
 }
 
 func (o outcome) report(t *testing.T) {
 	if o.err != nil {
-		t.Errorf("%v\n\nThe list:\n%s\nIts story:\n%s", o.err, o.played, o.story)
+		t.Errorf("%v\n\nThe list:\n%s\nIts story:\n%s", o.err, o.Steps, o.story)
 	} else if *tell {
 		t.Log("\n" + o.story)
 	}
@@ -100,7 +107,7 @@ func (o outcome) report(t *testing.T) {
 func playInBubble(t *testing.T, list List, skips Skips) (o outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		var story transcript
-		o.played, o.err = Play(newSimWorld(t, list, agentsLog(&story)), list, skips, &story)
+		o.Progress, o.err = Play(newSimWorld(t, list, agentsLog(&story)), list, skips, &story)
 		o.story = story.String()
 	})
 	return o

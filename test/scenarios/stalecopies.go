@@ -57,9 +57,14 @@ func (p *player) hasSetAside(g *guest, h ft.HostID) bool {
 // sweep runs the suggested command for each stale copy that is kept for the operator.
 func (p *player) sweep() {
 	if !p.until(noticedWithin, p.calm) {
+		p.noteSkip("sweep", "the cluster did not become calm")
 		return
 	}
-	for _, l := range p.status().StaleCopies {
+	stale := p.status().StaleCopies
+	if len(stale) == 0 {
+		p.noteSkip("sweep", "there is no stale copy")
+	}
+	for _, l := range stale {
 		switch advice := advised(l.Help.Line); {
 		case len(advice) == 0:
 			p.fail(found(Advice, "no command removes the copy of %s on %s", l.Name, l.Host))

@@ -95,6 +95,7 @@ func (p *player) survive() {
 	promises := p.promises
 	p.promises = nil
 	if len(promises) == 0 {
+		p.noteSkip("survive", "no guest was protected in a calm cluster before the fault")
 		return
 	}
 	p.sleep(noticedWithin - time.Since(p.disturbedAt))
