@@ -14,6 +14,7 @@ const repairedWithin = 150 * time.Second
 // copy remains.
 func (p *player) finish() {
 	p.converge()
+	p.endAutomaticFailbacks()
 	for _, g := range p.living() {
 		status := p.guestStatus(g)
 		staysOrdinary := status.Protection == ft.ProtectionLevelNone && status.Rule == nil

@@ -40,8 +40,22 @@ func (p *player) checkFailback(c *command) {
 	}
 }
 
+// endAutomaticFailbacks turns auto.failback off, and waits for the failbacks that have begun. Otherwise the leader could begin a
+// switchover at any moment, and would rightly refuse to unprotect that guest.
+func (p *player) endAutomaticFailbacks() {
+	if !failsBackAutomatically(p.status()) || p.failure != nil {
+		return
+	}
+	if c := p.run(Step{"config", "unset", "auto.failback"}); c.failed() {
+		p.fail(found(Expectation, "%v", c))
+	}
+	p.awaitOperations()
+	p.fail(p.within(repairedWithin, p.checkDesiredStates))
+}
+
+func failsBackAutomatically(s ft.Status) bool { return s.Auto != nil && s.Auto.FailbackS > 0 }
+
 // mayFailBack reports whether the leader may move a guest to its preferred host without a further command.
 func mayFailBack(s ft.Status, status ft.GuestStatus) bool {
-	isAutomatic := s.Auto != nil && s.Auto.FailbackS > 0
-	return status.Failback.Open() || isAutomatic && status.Host != status.PreferredHost
+	return status.Failback.Open() || failsBackAutomatically(s) && status.Host != status.PreferredHost
 }
