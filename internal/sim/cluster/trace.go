@@ -8,8 +8,8 @@ import (
 
 func pcg(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0x66747369_6d000001)) }
 
-// traceLines is how many events are shown with a violation.
-const traceLines = 400
+// traceLines is how many events are shown with a violation. TestWholeTrace raises it.
+var traceLines = 400
 
 // trace keeps the last events as text, and a digest of all of them.
 type trace struct {
