@@ -34,6 +34,10 @@ var (
 const quickScenario = "ordinary.steps"
 
 func TestWrittenScenarios(t *testing.T) {
+	if *recording != "" {
+		eachWritten(t, record)
+		return
+	}
 	eachWritten(t, func(t *testing.T, list List, skips Skips) { simulate(t, list, skips) })
 }
 
