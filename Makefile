@@ -14,7 +14,7 @@ TIERS := $(GO) run ./test/tiers
 export CGO_ENABLED := 0
 export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath)
 
-include packaging/targets.mk test/targets.mk test/lab/targets.mk test/scenarios/targets.mk test/bench.mk
+include packaging/targets.mk test/targets.mk test/lab/targets.mk test/scenarios/targets.mk test/compare/targets.mk test/bench.mk
 
 .PHONY: help build install uninstall packages release demo demo-pairs lab-demo docs fmt lint test check check-long check-release
 
