@@ -265,3 +265,39 @@ func TestUpkeepResumesAfterAnEject(t *testing.T) {
 		}
 	})
 }
+
+func TestSuspendedTrimsLeaveNoBitmaps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWithMedium(t, true)
+		w.mirror()
+		session, err := w.p.OpenSession(t.Context(), protecttest.GuestUUID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer session.Close()
+		trimBitmaps := func() (names []string) {
+			nodes, err := protect.On(session).QueryNamedBlockNodes(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, n := range nodes {
+				for _, b := range n.Bitmaps {
+					if strings.HasPrefix(b.Name, "touched") || strings.HasPrefix(b.Name, "written") {
+						names = append(names, b.Name)
+					}
+				}
+			}
+			return names
+		}
+		if trimBitmaps() == nil {
+			t.Fatal("the discards are not being recorded")
+		}
+		w.Lock()
+		w.p.MountUncached(installerImage)
+		w.Unlock()
+		time.Sleep(time.Minute)
+		if left := trimBitmaps(); left != nil {
+			t.Errorf("QEMU still has the bitmaps %q", left)
+		}
+	})
+}

@@ -66,6 +66,13 @@ func (p *probe) tendTrims(ctx context.Context, s protect.Session) error {
 	state.mark = writeMark{} // Clear the mark until this check has succeeded, so that after a failure the next checks come soon.
 	return p.Workers.Try(ctx, p.UUID, worker.Trim, func(ctx context.Context) error {
 		err := p.trim(ctx, s)
+		if qmp.IsWithheld(err) { // The check has ended at one disk, but none of them can go on recording.
+			cleanupCtx, cancel := clock.WithTimeout(ctx, protect.QueryTimeout)
+			defer cancel()
+			for _, d := range state.disks {
+				d.ResetAfter(cleanupCtx, protect.On(s), err)
+			}
+		}
 		if state.suspended && qmp.IsWithheld(err) { // That has been logged.
 			return nil
 		}

@@ -99,7 +99,7 @@ func (d *Disk) Replay(ctx context.Context, q protect.QEMU, s Server) (Pause, err
 		err = d.endPeriod(ctx, q)
 	}
 	if err != nil {
-		d.Reset()
+		d.ResetAfter(cleanupCtx, q, err)
 		return r.Pause, fmt.Errorf("the discarded blocks of %s were not freed: %w", d.Spec.Target, err)
 	}
 	return r.Pause, nil

@@ -83,6 +83,20 @@ func (d *Disk) Unsettled() bool { return d.current == nil || d.current.number ==
 // Reset forgets the discards that have not been replayed. The next call of NextPeriod starts the recording again.
 func (d *Disk) Reset() { *d = Disk{Spec: d.Spec, BeforePause: d.BeforePause} }
 
+// ResetAfter is Reset after a failure. If a query was withheld, it also removes d's bitmaps by name. Forget cannot list them for as
+// long as the medium is in its drive, and each would fill up to 256 MiB of QEMU's memory per TiB of disk.
+func (d *Disk) ResetAfter(ctx context.Context, q protect.QEMU, failure error) {
+	defer d.Reset()
+	if d.current == nil || !qmp.IsWithheld(failure) {
+		return
+	}
+	for n := max(d.current.number-1, 0); n <= d.current.number+1; n++ {
+		// QEMU refuses for those that do not exist. After any other error, Forget removes the bitmap later.
+		_ = q.Do(ctx, d.touchedBitmap(n).Remove())
+		_ = q.Do(ctx, d.writtenBitmap(n).Remove())
+	}
+}
+
 // NextPeriod begins the next period if the guest has used the disk, unless a replay is Due. Call it every second while the
 // guest writes, because a block that is written and discarded within two periods stays allocated. None of its commands waits
 // for the guest's requests.
@@ -94,7 +108,7 @@ func (d *Disk) NextPeriod(ctx context.Context, q protect.QEMU) (err error) {
 		err = d.advance(ctx, q)
 	}
 	if err != nil {
-		d.Reset()
+		d.ResetAfter(ctx, q, err)
 		return fmt.Errorf("the discards on %s cannot be recorded: %w", d.Spec.Target, err)
 	}
 	return nil
