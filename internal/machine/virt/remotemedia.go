@@ -38,9 +38,42 @@ func (c *Client) remoteMedia(ctx context.Context, f *cachedGuest) []ft.Medium {
 	}
 	media, _ := c.Media(f.xml)             // The definition was parsed when the guest was cached.
 	mounts, _ := os.ReadFile(c.mountTable) // Without the table, only statfs decides.
-	return slices.DeleteFunc(media, func(m ft.Medium) bool {
-		return !m.Drive || !m.Network && !c.mayBeRemote(ctx, string(mounts), m.Path)
-	})
+	var remote []ft.Medium
+	for _, m := range media {
+		if !m.Drive {
+			continue
+		}
+		if m.Path = c.firstRemotePath(ctx, string(mounts), m.Path); m.Path != "" || m.Network {
+			remote = append(remote, m)
+		}
+	}
+	return remote
+}
+
+// linksMax limits how many symbolic links are followed to a medium, as in the kernel.
+const linksMax = 40
+
+// firstRemotePath follows a file's symbolic links for as long as they are on this host, and returns the first path that may be
+// remote. It returns an empty string if there is none.
+func (c *Client) firstRemotePath(ctx context.Context, mounts, file string) string {
+	for range linksMax {
+		if c.mayBeRemote(ctx, mounts, file) {
+			return file
+		}
+		target, err := os.Readlink(file)
+		if err != nil {
+			break
+		}
+		if !path.IsAbs(target) {
+			dir, err := filepath.EvalSymlinks(path.Dir(file)) // The target may begin with "..".
+			if err != nil {
+				break
+			}
+			target = path.Join(dir, target)
+		}
+		file = target
+	}
+	return ""
 }
 
 // mayBeRemote reports whether a file is not known to be on a disk of this host. mounts is the text of the mount table.
@@ -152,9 +185,13 @@ const mediumTimeout = 1500 * time.Millisecond
 type lookUp struct {
 	deadline time.Time
 	done     chan struct{}
-	// renewed is the path, without symbolic links, of the file whose attributes were fetched. It is empty if the agent cannot see the
-	// file, and must not be read before done is closed.
-	renewed string
+	renewed  renewedFile // renewed must not be read before done is closed.
+}
+
+// renewedFile is a file whose attributes were fetched from its server. It is zero if the agent cannot see the file.
+type renewedFile struct {
+	path       string // path has no symbolic links.
+	hasOneLink bool   // hasOneLink means that the file has no other hard link.
 }
 
 // CheckMedium returns a *qmp.StalledMediumError if the file system of a medium does not answer. Once it is known to hang, the
@@ -165,9 +202,9 @@ func (c *Client) CheckMedium(ctx context.Context, file string) error {
 }
 
 // renewAttributes is like CheckMedium, and also returns lookUp.renewed.
-func (c *Client) renewAttributes(ctx context.Context, file string) (renewed string, err error) {
+func (c *Client) renewAttributes(ctx context.Context, file string) (renewedFile, error) {
 	if file == "" || strings.HasPrefix(file, "/dev/") {
-		return "", nil
+		return renewedFile{}, nil
 	}
 	stored, isUnderWay := c.lookUps.LoadOrStore(file, &lookUp{deadline: time.Now().Add(mediumTimeout), done: make(chan struct{})})
 	request := stored.(*lookUp)
@@ -184,15 +221,20 @@ func (c *Client) renewAttributes(ctx context.Context, file string) (renewed stri
 	case <-request.done:
 		return request.renewed, nil
 	case <-waitCtx.Done():
-		return "", cmp.Or(ctx.Err(), error(&qmp.StalledMediumError{Path: file}))
+		return renewedFile{}, cmp.Or(ctx.Err(), error(&qmp.StalledMediumError{Path: file}))
 	}
 }
 
 // askServer blocks until the server of a file has answered, if only with an error. It returns the value for lookUp.renewed.
-func (c *Client) askServer(file string) (renewed string) {
+func (c *Client) askServer(file string) (renewed renewedFile) {
+	// These calls may wait for the server too. They come first, so that they do not use up the time for which its answer is cached.
+	var s unix.Stat_t
+	if target, err := filepath.EvalSymlinks(file); err == nil && unix.Stat(target, &s) == nil {
+		renewed = renewedFile{path: target, hasOneLink: s.Nlink == 1}
+	}
 	err := c.refresh(file)
-	if err == nil {
-		renewed, _ = filepath.EvalSymlinks(file) // After an error, the cache is not relied on.
+	if err != nil { // After an error, the cache is not relied on.
+		renewed = renewedFile{}
 	}
 	// If the agent may not see the file, a directory above it shows whether the server is up.
 	for name := file; errors.Is(err, fs.ErrPermission) && name != path.Dir(name); {
@@ -223,12 +265,14 @@ var (
 )
 
 // reachesServer reports whether QEMU could ask the server of a medium, although renewAttributes has just returned renewed for it.
-func (c *Client) reachesServer(m ft.Medium, renewed string) bool {
+func (c *Client) reachesServer(m ft.Medium, renewed renewedFile) bool {
 	mounts, _ := os.ReadFile(c.mountTable) // Without the table, only statfs decides.
-	typ, options := mountOf(string(mounts), cmp.Or(renewed, m.Path))
+	typ, options := mountOf(string(mounts), cmp.Or(renewed.path, m.Path))
 	disablesCache := slices.ContainsFunc(options, func(option string) bool { return slices.Contains(uncachedOptions, option) })
-	if renewed != "" && slices.Contains(cachingTypes, typ) {
-		return disablesCache
+	if renewed.path != "" && slices.Contains(cachingTypes, typ) {
+		// Without the server's inode numbers, SMB does not trust its cache for a file with hard links (cifs_dentry_needs_reval).
+		lacksInodes := !strings.HasPrefix(typ, "nfs") && !slices.Contains(options, "serverino")
+		return disablesCache || lacksInodes && !renewed.hasOneLink
 	}
 	return m.Network || hasServer(typ) || c.wasOnClusterFS(m.Path)
 }

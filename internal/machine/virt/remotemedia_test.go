@@ -142,6 +142,7 @@ func TestAPeriodicQueryIsSentOnlyIfTheKernelAnswersIt(t *testing.T) {
 	for _, tt := range []struct {
 		mount      string
 		refreshErr error
+		isLinked   bool // The medium has a second hard link.
 		wantSent   bool
 	}{
 		{mount: "nfs4 rw,hard", wantSent: true},
@@ -155,6 +156,9 @@ func TestAPeriodicQueryIsSentOnlyIfTheKernelAnswersIt(t *testing.T) {
 		{mount: "cifs rw,acregmax=0,acdirmax=1"},
 		{mount: "nfs4 rw,hard", refreshErr: fs.ErrPermission},
 		{mount: "ceph rw"},
+		{mount: "cifs rw,actimeo=1", isLinked: true},
+		{mount: "cifs rw,serverino,actimeo=1", isLinked: true, wantSent: true},
+		{mount: "nfs4 rw,hard", isLinked: true, wantSent: true},
 		{mount: "fuse.sshfs rw"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -162,6 +166,11 @@ func TestAPeriodicQueryIsSentOnlyIfTheKernelAnswersIt(t *testing.T) {
 			table := "source " + filepath.Dir(g.iso) + " " + tt.mount + " 0 0\n"
 			if err := errors.Join(os.WriteFile(g.mountTable, []byte(table), 0o600), os.WriteFile(g.iso, nil, 0o600)); err != nil {
 				t.Fatal(err)
+			}
+			if tt.isLinked {
+				if err := os.Link(g.iso, g.iso+".old"); err != nil {
+					t.Fatal(err)
+				}
 			}
 			g.refresh = func(string) error { return tt.refreshErr }
 			m, err := g.OpenMonitor(t.Context(), uuidN(1))
@@ -175,6 +184,31 @@ func TestAPeriodicQueryIsSentOnlyIfTheKernelAnswersIt(t *testing.T) {
 			}
 			if _, err := qmp.On(m).QueryNamedBlockNodes(t.Context()); err != nil {
 				t.Errorf("%+v: a query that is not periodic: %v", tt, err)
+			}
+		})
+	}
+}
+
+func TestALocalLinkToARemoteMediumIsFollowed(t *testing.T) {
+	for mount, wantSent := range map[string]bool{"ext4 rw": true, "nfs4 rw,noac": false, "fuse.sshfs rw": false} {
+		synctest.Test(t, func(t *testing.T) {
+			g := startOnFileServer(t)
+			share := t.TempDir()
+			second := filepath.Join(filepath.Dir(g.iso), "latest.iso")
+			if err := errors.Join(
+				os.WriteFile(g.mountTable, []byte("source "+share+" "+mount+" 0 0\n"), 0o600),
+				os.WriteFile(share+"/debian.iso", nil, 0o600), os.Symlink(share+"/debian.iso", second), os.Symlink("latest.iso", g.iso),
+			); err != nil {
+				t.Fatal(err)
+			}
+			m, err := g.OpenMonitor(t.Context(), uuidN(1))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer m.Close()
+			_, err = qmp.On(m).QueryNamedBlockNodes(qmp.Periodic(t.Context()))
+			if mayAsk := g.mayAskForStatistics(t.Context(), uuidN(1)); qmp.IsWithheld(err) == wantSent || mayAsk != wantSent {
+				t.Errorf("%s: the query returned %v, and block statistics are allowed: %v", mount, err, mayAsk)
 			}
 		})
 	}
