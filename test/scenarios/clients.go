@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/wire"
 )
 
 // This file is about the clients that request operations: several at once, interrupted, or killed.
@@ -89,6 +90,16 @@ func (c *command) mayLeaveOperation() bool {
 	return lacksResult && changes(c.args) && !c.args.has("--dry-run")
 }
 
+// mayHaveOpenRequest reports whether the last request of a command that has exited may still take effect, although no operation
+// shows it. Some commands, such as pair unset, have no operation at all.
+func (c *command) mayHaveOpenRequest(all []wire.OperationStatus) bool {
+	age := time.Since(c.began.Add(c.took))
+	if slices.ContainsFunc(all, func(o wire.OperationStatus) bool { return c.isAuthor(o.By) }) {
+		return c.Code == killed && age < submittedWithin
+	}
+	return c.Code != exit.Unavailable && age < reportedWithin
+}
+
 // collectUnwatched forgets the commands in p.unwatched whose operations have ended.
 func (p *player) collectUnwatched() {
 	if len(p.unwatched) == 0 || !p.hasMajority(0) {
@@ -96,8 +107,7 @@ func (p *player) collectUnwatched() {
 	}
 	all, isKnown := p.operations()
 	p.unwatched = slices.DeleteFunc(p.unwatched, func(c *command) bool {
-		mayBeSubmitted := c.Code == killed && time.Since(c.began.Add(c.took)) < submittedWithin
-		if !isKnown || mayBeSubmitted || slices.ContainsFunc(all, c.awaits) {
+		if !isKnown || c.mayHaveOpenRequest(all) || slices.ContainsFunc(all, c.awaits) {
 			return false
 		}
 		p.recordEffects(c)
