@@ -1,9 +1,11 @@
 // Preloaded into QEMU, this takes away each block driver that RHEL 9 does not allow for writing (block_drivers_rw_list in its
 // qemu-kvm.spec). QEMU finds a driver by its name, so one without a name can be neither opened nor listed. RHEL can still read
-// vdi, vmdk, vhdx, vpc and https; this QEMU cannot.
+// vdi, vmdk, vhdx, vpc and https, and has modules for iscsi and rbd; this QEMU loads no block module.
 //
 // It uses functions that QEMU exports for its modules.
+#include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
@@ -22,6 +24,14 @@ static const char *const allowed[] = {
     "copy-before-write", // a backup job finds its filter by this name, and RHEL's list does not apply to that
     NULL,
 };
+
+// QEMU looks for its modules with access, which hides those of the package qemu-block-extra. A module that hide loaded would
+// join the list that QEMU is still initialising, and so register its drivers twice. That makes the list of drivers endless.
+int access(const char *path, int mode) {
+  if (fnmatch("*/block-*.so", path, 0)) return faccessat(AT_FDCWD, path, mode, 0);
+  errno = ENOENT;
+  return -1;
+}
 
 static void hide(void *unused, const char *name) {
   for (const char *const *a = allowed; *a; a++)
