@@ -24,6 +24,12 @@ func (l *lead) checkSharing(change func()) {
 		change()
 		return
 	}
+	// Both the number of reports and the cost of a view grow with the cluster, so a large one is checked less often.
+	if thinning := max(1, len(l.a.s.hosts)/12); l.changes%(sharingCheckedEvery*thinning) != 0 {
+		l.Inputs() // like any request, this lets the leader notice changes of membership
+		change()
+		return
+	}
 	l.SharedView()
 	l.SharedStatus()
 	change()

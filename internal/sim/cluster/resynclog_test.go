@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft/resync"
 )
 
 func TestAResyncLogsWhatItRestsOn(t *testing.T) {
+	tier.Check(t)
 	sized := regexp.MustCompile(`sent_bytes\W+[1-9]`)
 	for scenario, basis := range map[string]resync.Basis{
 		"restored":                      resync.NewImages,

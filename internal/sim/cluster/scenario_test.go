@@ -4,26 +4,40 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"ftagent/internal/base/tier"
 )
 
 // TestScenarios runs the scenarios in testdata/scenarios.
 func TestScenarios(t *testing.T) {
+	tier.Check(t)
 	files, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scenarios: %v", err)
 	}
 	for _, f := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(f), ".txt"), func(t *testing.T) {
-			sc := readScene(t, f)
-			if r := runScene(sc, Options{Trace: true}); r.Violation != nil {
-				t.Errorf("%v\n%s", r.Violation, strings.Join(r.Trace, "\n"))
-			}
-		})
+		t.Run(strings.TrimSuffix(filepath.Base(f), ".txt"), func(t *testing.T) { checkScenario(t, readScene(t, f)) })
+	}
+}
+
+// TestBasicScenarios runs the few scenarios that a plain go test has time for.
+func TestBasicScenarios(t *testing.T) {
+	for _, name := range []string{"takeover", "replication-network-cut", "no-majority", "switch-asked-again", "promoted-and-cut-off"} {
+		t.Run(name, func(t *testing.T) { checkScenario(t, readScene(t, "testdata/scenarios/"+name+".txt")) })
+	}
+}
+
+// checkScenario runs a scenario. If it fails, it is run again for its trace.
+func checkScenario(t *testing.T, sc scene) {
+	t.Helper()
+	if r := runScene(sc, Options{}); r.Violation != nil {
+		t.Errorf("%v\n%s", r.Violation, strings.Join(runScene(sc, Options{Trace: true}).Trace, "\n"))
 	}
 }
 
 // Random seeds reach these mutants too rarely for TestMutants. Each has a scenario, in which the seed only chooses the moments.
 func TestScenarioOfAMutant(t *testing.T) {
+	tier.Check(t)
 	tests := []struct {
 		name, scenario string
 		broken         Mutants
