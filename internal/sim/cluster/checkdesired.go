@@ -36,7 +36,7 @@ func (s *Sim) unprotectedYet(l *lead) (why []string) {
 			why = append(why, fmt.Sprintf("%s is not known as a protected guest: %s", g.name, s.whereInstances(g)))
 			continue
 		}
-		if c.Protection.State == ft.ProtectionProtected || whyUnprotected(c) != "" {
+		if c.Protection.State == ft.ProtectionProtected || whyUnprotected(c) != nil {
 			continue
 		}
 		if could == nil {
@@ -50,13 +50,13 @@ func (s *Sim) unprotectedYet(l *lead) (why []string) {
 	return append(why, s.miscountedYet(&v)...)
 }
 
-// whyUnprotected returns the documented limit that explains why a guest stays unprotected until ftctl protect is run, or an
-// empty limit. c may be nil.
-func whyUnprotected(c *ft.PairView) limit {
+// whyUnprotected returns the documented limit that explains why a guest stays unprotected until ftctl protect is run, or
+// nil. c may be nil.
+func whyUnprotected(c *ft.PairView) *limit {
 	if c != nil && c.DeletedOn != "" {
 		return limitDeleted
 	}
-	return ""
+	return nil
 }
 
 // isUnrecorded reports whether nothing in the cluster says that a guest was ever protected. The simulator's guests begin without
@@ -84,7 +84,7 @@ func (s *Sim) checkWhole(l *lead) {
 			if len(s.protectors(g)) > 1 {
 				s.fig.count(countWhole)
 			}
-		case why != "" && g.protected.redefined:
+		case why != nil && g.protected.redefined:
 			s.excuse(why)
 		case s.isUnrecorded(g):
 			s.excuse(limitUnrecorded)

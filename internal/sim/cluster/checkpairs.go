@@ -52,18 +52,25 @@ func (a *agent) recordAble() {
 	}
 }
 
-// couldPause reports whether the agent has been able to act for long enough to pause its primaries. A restarted agent does not
-// know when it last reached a leader, so it counts from its own start.
-func (h *host) couldPause() bool {
-	return h.agent != nil && h.s.now-h.ableAt <= 3*lease.CheckEvery/2 && h.s.now-h.ableSince > ableFor &&
-		h.s.now-h.agent.began > h.s.shape.settings.Failover.FenceAfter+ableFor
+// couldBePaused reports whether the agent has been able to act for long enough to pause the instance. A restarted agent may count
+// the lease of a COLO guest from its own start. That of a mirrored guest comes from the heartbeats, which the relay remembers.
+func (x *instance) couldBePaused() bool {
+	h, now := x.at, x.s.now
+	if h.agent == nil || now-h.ableAt > 3*lease.CheckEvery/2 {
+		return false
+	}
+	leaseEnds := h.agent.began
+	if !x.mirrored() {
+		leaseEnds += x.s.shape.settings.Failover.FenceAfter
+	}
+	return now-max(h.ableSince, leaseEnds) > ableFor
 }
 
 // mustBeStopped reports whether this instance must have stopped by the time its guest starts elsewhere: its agent could pause
 // it, a watchdog must have reset the host, or the ledger records the host as fenced.
 func (x *instance) mustBeStopped() bool {
 	h := x.at
-	return h.couldPause() || h.dog.promised && (!x.mirrored() || x.mustAwaitReset()) || h.s.truth.ledger.Controls.Fence(h.name) != nil
+	return x.couldBePaused() || h.dog.promised && (!x.mirrored() || x.mustAwaitReset()) || h.s.truth.ledger.Controls.Fence(h.name) != nil
 }
 
 // mustAwaitReset reports whether no leader may start this mirrored guest elsewhere before a watchdog or a fence device has stopped it.
@@ -95,18 +102,13 @@ func (s *Sim) checkPause(a *agent, x *instance) {
 // checkServing checks that two instances of a guest never serve at once. If they do, the instance that the ledger does not name
 // is at fault.
 func (s *Sim) checkServing(g *guest) {
-	var all []*instance
-	for _, x := range s.instances(g) {
-		if x.serves() {
-			all = append(all, x)
-		}
-	}
+	all := s.servers(g)
 	if len(all) < 2 {
 		return
 	}
-	if slices.ContainsFunc(all, (*instance).ownersDoing) {
+	if slices.ContainsFunc(all, (*instance).mayServeByHand) {
 		s.excuse(limitByHand)
-		all = slices.DeleteFunc(all, (*instance).ownersDoing)
+		all = slices.DeleteFunc(all, (*instance).mayServeByHand)
 		if len(all) < 2 {
 			return
 		}
@@ -135,7 +137,7 @@ func (s *Sim) checkServing(g *guest) {
 }
 
 // whyNotPaused returns the documented limit that applies to an instance whose agent could not pause it.
-func (x *instance) whyNotPaused() limit {
+func (x *instance) whyNotPaused() *limit {
 	switch {
 	case !x.mirrored():
 		return limitCOLOMove
@@ -182,6 +184,7 @@ func (s *Sim) checkEnd(x *instance) {
 	q := x.qemu()
 	switch {
 	case q == nil, x.isHeld() && s.truth.ledger.FailoverRecord(x.d.g.protected.pair).Stale(x.at.name, x.held):
+	case x.procs.stale == q:
 	case x.metadata().Role == ft.RoleSecondary:
 		if p := q.With; q.InLockStep() && s.instanceOf(p).metadata().Replication.Generation == x.metadata().Replication.Generation {
 			s.fail(checkKept, "the secondary of %s on %s is removed, which protects it", x.metadata().Name, x.at.name)
@@ -261,16 +264,16 @@ func (s *Sim) hopeless(g *guest) bool {
 	if g.protected.plain == "" { // no host had room for the guest, so it was never created
 		return true
 	}
-	return s.waitsForMemory(g) || !s.couldServe(g) && (s.awaitsRepair(g) || s.whyLost(g) != "")
+	return s.waitsForMemory(g) || !s.couldServe(g) && (s.awaitsRepair(g) || s.whyLost(g) != nil)
 }
 
-// whyLost returns the documented limit that explains why no instance can run the guest, or an empty limit. A guest is
+// whyLost returns the documented limit that explains why no instance can run the guest, or nil. A guest is
 // lost only if its owner overwrites the definition of its only copy.
-func (s *Sim) whyLost(g *guest) limit {
+func (s *Sim) whyLost(g *guest) *limit {
 	if s.truth.ledger.FailoverRecord(g.protected.pair).Diskless && g.protected.redefined {
 		return limitDiskless
 	}
-	return ""
+	return nil
 }
 
 // couldServe reports whether any instance is in a state from which the guest could run.
@@ -304,7 +307,9 @@ func (s *Sim) checkServed() {
 			s.fig.count("(guests that serve in the end)")
 		case s.hopeless(g):
 			s.fig.count("(guests lost with all their halves)")
-			s.excuse(s.whyLost(g))
+			if why := s.whyLost(g); why != nil { // otherwise it waits for a repair
+				s.excuse(why)
+			}
 		default:
 			s.fail(checkOne, "%s does not serve, and could: %s", g.name, s.whereInstances(g))
 		}

@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/sim/vtime"
 )
 
 // A mirrored guest must have a single history of writes. qemusim tracks which writes each disk contains. These checks depend on
@@ -29,8 +30,8 @@ type history struct {
 	// write.
 	flushed   qemusim.Content
 	flushedAt time.Duration
-	// unsafe is the documented limit under which the last write may be lost. It is empty if the write is guaranteed.
-	unsafe limit
+	// unsafe is the documented limit under which the last write may be lost. It is nil if the write is guaranteed.
+	unsafe *limit
 	// onTarget is true if the last write was made by a process that the owner had started on the target of an open failover.
 	onTarget bool
 	// strays are the processes whose writes are ignored, because a user started them from old disks or gave up their writes.
@@ -71,7 +72,7 @@ func (s *Sim) acknowledged(q *qemusim.QEMU, before, after qemusim.Content) {
 	h.last, h.by, h.on, h.unsafe = after, q, x.at, x.unannounced()
 	h.onTarget = x.isStartedTarget()
 	for _, o := range s.instances(x.d.g) {
-		if o != x && h.unsafe == "" && o.lacks() && (o.mayTakeOverFrom(x) || o.isSiblingOf(x)) {
+		if o != x && h.unsafe == nil && o.lacks() && (o.mayTakeOverFrom(x) || o.isSiblingOf(x)) {
 			s.fail(checkLeft, "%s writes on %s without its replica on %s: %s", x.d.g.name, x.at.name, o.at.name, s.whereInstances(x.d.g))
 		}
 	}
@@ -94,9 +95,9 @@ func (s *Sim) continues(x *instance, from qemusim.Content) bool {
 	case (h.strays[q] || h.strays[from.By()]) && (!named || x.ownersDoing()):
 		h.strays[q] = true
 		return false
-	case h.strays[q], h.strays[from.By()]:
-		s.excuse(limitByHand)
-	case x.procs.started == q && h.by != q && from.By() != q:
+	case (h.strays[q] || h.strays[from.By()]) && x.wasRedefinedAsTarget():
+		s.excuse(limitRedefined) // leader.promotedWithoutMetadata
+	case x.procs.started == q && x.isOldCopy() && from.By() != q:
 		s.excuse(limitByHand)
 		h.strays[q] = true
 		return false
@@ -117,9 +118,12 @@ func (s *Sim) continues(x *instance, from qemusim.Content) bool {
 	h.strays[h.by] = true
 	h.last = from
 	h.flushed = from
+	if from.By() == q { // its flushes were ignored together with its writes
+		h.flushed = qemusim.Content{}
+	}
 	h.by = q
 	h.on = x.at
-	h.unsafe = ""
+	h.unsafe = nil
 	h.onTarget = false
 	return true
 }
@@ -133,7 +137,7 @@ func (h *history) isExcusedBy(f *ft.Failover) bool {
 	case limitForgotten:
 		return h.on.forsaken
 	default:
-		return h.unsafe != ""
+		return h.unsafe != nil
 	}
 }
 
@@ -149,6 +153,12 @@ func (x *instance) isStartedTarget() bool {
 	}
 	w := x.s.truth.ledger.FailoverRecord(x.d.g.protected.pair)
 	return w.FailoverInProgress() && w.Failover.To == x.at.name
+}
+
+// wasRedefinedAsTarget reports whether the last failover is to this instance, and the owner has redefined it since that began.
+func (x *instance) wasRedefinedAsTarget() bool {
+	f := x.s.truth.ledger.FailoverRecord(x.d.g.protected.pair).Failover
+	return f != nil && f.To == x.at.name && vtime.At(x.definedAt).After(f.At)
 }
 
 // mayTakeOverFrom reports whether x is a replica of p that neither the ledger nor its own host has marked outdated.

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"strings"
 	"testing"
 
 	"ftagent/internal/base/tier"
@@ -47,10 +46,8 @@ func TestARestartInACut(t *testing.T) {
 		if restarts++; r.Violation != nil {
 			t.Error(r.Violation)
 		}
-		for what := range r.Figures.Faults {
-			if strings.HasPrefix(what, "limit: ") {
-				t.Errorf("seed %d: %s", seed, what)
-			}
+		for l := range r.Figures.excused {
+			t.Errorf("seed %d needs the limit %q", seed, l.quote)
 		}
 	})
 	if restarts < 10 {

@@ -18,6 +18,8 @@ type Figures struct {
 	Settled    []time.Duration // from the last fault to an empty plan
 	HostsMost  int
 	Failovers  []time.Duration // from their commit to their result
+
+	excused map[*limit][]uint64 // the seeds of the runs that needed each limit
 }
 
 // Counts that show whether the seeds still reach an operation (TestSeeds).
@@ -42,6 +44,13 @@ func (f *Figures) count(kind string) {
 		f.Faults = map[string]int{}
 	}
 	f.Faults[kind]++
+}
+
+func (f *Figures) addExcused(l *limit, seeds ...uint64) {
+	if f.excused == nil {
+		f.excused = map[*limit][]uint64{}
+	}
+	f.excused[l] = append(f.excused[l], seeds...)
 }
 
 func (f *Figures) refusal(code string) {

@@ -23,15 +23,16 @@ type instance struct {
 	dom         *qemusim.Domain
 	incarnation int // the incarnation of the guest that this instance belongs to; used only by the checks
 
-	with     *qemusim.QEMU // its COLO partner at the last poll
-	lost     time.Duration // when it lost that partner; 0 if it has not
-	late     bool          // its monitor answers late, although the guest runs
-	waiting  []func()      // commands that its monitor has not read yet
-	runs     bool          // its mirrored guest was running at the last poll
-	pausedAt time.Duration // when its agent last asked libvirt to pause it, ignoring pauses that a task ended itself; 0 if never
-	held     int           // the generation of the failover for which it was started paused, until it runs
-	agreed   int           // the generation that a leader has bound it to or allowed it to drop, as far as its agent knows
-	linked   time.Duration // since when it has reached its secondary or all required replicas; 0 if it does not
+	with       *qemusim.QEMU // its COLO partner at the last poll
+	lost       time.Duration // when it lost that partner; 0 if it has not
+	late       bool          // its monitor answers late, although the guest runs
+	waiting    []func()      // commands that its monitor has not read yet
+	runs       bool          // its mirrored guest was running at the last poll
+	pausedAt   time.Duration // when its agent last asked libvirt to pause it, ignoring pauses that a task ended itself; 0 if never
+	held       int           // the generation of the failover for which it was started paused, until it runs
+	agreed     int           // the generation that a leader has bound it to or allowed it to drop, as far as its agent knows
+	linked     time.Duration // since when it has reached its secondary or all required replicas; 0 if it does not
+	rivalSince time.Duration // since when it has served as an old copy beside another instance; 0 if it does not
 	// These fields describe a mirrored instance: how its owner stopped it, when the owner last started and defined it, and the
 	// role in its last metadata.
 	stopped   ft.Stop
@@ -202,6 +203,7 @@ func (x *instance) poll() {
 	s, q := x.s, x.qemu()
 	if x.mirrored() {
 		x.follow()
+		x.watchOldCopy()
 	}
 	x.recordLinked()
 	if q == nil {

@@ -123,7 +123,17 @@ func (h leaseHost) Pause(ctx context.Context, uuid string) error {
 	if x != nil {
 		x.pausedAt = a.s.now
 	}
+	if a.s.o.Mutants.Without.spares(x) {
+		return nil
+	}
 	return h.Host.Pause(asGuard(ctx), uuid)
+}
+
+func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
+	if h.a.s.o.Mutants.Without.spares(h.a.instance(uuid)) {
+		return nil
+	}
+	return h.Host.Destroy(ctx, uuid)
 }
 
 // interruptFor is how long a pause may lag behind its cause, because a running order has to end first.

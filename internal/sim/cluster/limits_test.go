@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -31,14 +32,37 @@ func documentedLimits(t *testing.T) string {
 	return strings.ReplaceAll(strings.Join(words, " "), "**", "")
 }
 
-// Every violation that the simulator excuses must be documented for operators. When a limit is fixed, its excuse must be
-// removed too.
+// Every violation that the simulator excuses must be documented for operators.
 func TestExcusesAreDocumented(t *testing.T) {
 	page := documentedLimits(t)
-	limits := regexp.MustCompile(`(limit\w+) +limit = "(.*)"`).FindAllStringSubmatch(readText(t, "limits.go"), -1)
+	for _, l := range limits {
+		if l.quote == "" || !strings.Contains(page, l.quote) {
+			t.Errorf("neither docs/limits.md nor the sections to which it links say %q", l.quote)
+		}
+	}
+}
+
+// shortcomings are the limits that are neither physical nor an override. This list may only shrink.
+var shortcomings = []*limit{limitResumedInTrim, limitRedefined, limitSuspendUndone, limitDeleted, limitUnrecorded, limitLabels, limitNoCapacity}
+
+func TestExcusesHaveReasons(t *testing.T) {
+	for _, l := range limits {
+		if l.reason == "" {
+			t.Errorf("%q has no reason", l.quote)
+		}
+		isJustified := l.ground == physical || l.ground == override
+		if isJustified == slices.Contains(shortcomings, l) {
+			t.Errorf("%q has the ground %q: want a physical limit or an explicit override, except for the listed shortcomings", l.quote, l.ground)
+		}
+	}
+}
+
+// When a limit is fixed, its excuse must be removed too. No excuse may bypass limits.go.
+func TestChecksUseExactlyTheListedExcuses(t *testing.T) {
+	names := regexp.MustCompile(`(limit\w+) = newLimit\(`).FindAllStringSubmatch(readText(t, "limits.go"), -1)
 	files, err := filepath.Glob("*.go")
-	if err != nil || len(limits) == 0 {
-		t.Fatalf("%d limits: %v", len(limits), err)
+	if err != nil || len(names) != len(limits) {
+		t.Fatalf("limits.go names %d of %d limits: %v", len(names), len(limits), err)
 	}
 	var checks strings.Builder
 	for _, f := range files {
@@ -46,15 +70,12 @@ func TestExcusesAreDocumented(t *testing.T) {
 			checks.WriteString(readText(t, f))
 		}
 	}
-	for _, l := range limits {
-		if !strings.Contains(page, l[2]) {
-			t.Errorf("%s excuses %q, which neither docs/limits.md nor the sections to which it links say", l[1], l[2])
-		}
-		if !regexp.MustCompile(`\b` + l[1] + `\b`).MatchString(checks.String()) {
-			t.Errorf("no check uses %s", l[1])
+	for _, name := range names {
+		if !regexp.MustCompile(`\b` + name[1] + `\b`).MatchString(checks.String()) {
+			t.Errorf("no check uses %s", name[1])
 		}
 	}
-	for _, own := range regexp.MustCompile(`.*(excuse\("|\blimit\(|\blimit = "|\.unsafe = "[^"]|"\(excused|"\(writes lost).*`).FindAllString(checks.String(), -1) {
+	for _, own := range regexp.MustCompile(`.*(\blimit\{|new\(limit\)|"\(excused|"\(writes lost).*`).FindAllString(checks.String(), -1) {
 		t.Errorf("an excuse that is not in limits.go: %s", strings.TrimSpace(own))
 	}
 }

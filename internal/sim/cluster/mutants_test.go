@@ -105,6 +105,9 @@ func TestSafeguards(t *testing.T) {
 		{KeptStaysRequired, "sets/newer-lost", checkLeft},
 		{SiblingRecentAreSent, "sets/two-takeovers", checkData},
 		{WriteToEveryCopy, "sets/older-lost", checkLeft},
+		{OldCopyIsStopped, "scenarios/old-copy-started", checkServe},
+		{OldCopyIsStopped, "scenarios/old-copy-and-a-returning-agent", checkServe},
+		{OldCopyIsStopped, "scenarios/old-copy-beside-a-redefined-guest", checkServe},
 	}
 	for _, tt := range tests {
 		t.Run(string(tt.without), func(t *testing.T) {

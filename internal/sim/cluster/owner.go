@@ -112,12 +112,15 @@ func (x *instance) isGuest() bool {
 }
 
 func (x *instance) startByHand() {
-	isGuest := x.isGuest()
+	isGuest, isStale := x.isGuest(), x.stale()
 	if x.at.kvm.Start(context.Background(), x.d.g.uuid) != nil || x.dom.Config.Waits {
 		return
 	}
 	x.recordStartByHand()
 	x.procs.byHand = x.qemu()
+	if isStale {
+		x.procs.stale = x.qemu()
+	}
 	if !isGuest {
 		x.incarnation = -1
 	}

@@ -63,6 +63,7 @@ const (
 	NextWaitsForLease      Safeguard = "next-waits-for-lease"
 	KeptStaysRequired      Safeguard = "kept-stays-latched"
 	SiblingRecentAreSent   Safeguard = "sibling-recent-are-sent"
+	OldCopyIsStopped       Safeguard = "old-copy-is-stopped"
 )
 
 // flaws returns the defects that the simulated relays have when g is removed.
@@ -196,6 +197,11 @@ func (g Safeguard) afterBoot(h *host) {
 			_ = h.kvm.Start(context.Background(), d.g.uuid) // no call fails here
 		}
 	}
+}
+
+// spares reports whether the lease enforcer's pause or destruction of x has no effect. x may be nil.
+func (g Safeguard) spares(x *instance) bool {
+	return g == OldCopyIsStopped && x != nil && x.isOldCopy()
 }
 
 // withReplication returns a copy of g whose replication metadata has been modified by change.

@@ -165,6 +165,17 @@ func (sc *scene) take(n int, f []string) (err error) {
 
 // runScene runs a scenario to its last line. The seed decides how long everything takes.
 func runScene(sc scene, o Options) Result {
+	s := startScene(sc, o)
+	end := s.shape.storm
+	if slices.ContainsFunc(sc.acts, func(a sceneAct) bool { return a.say[0] == "settle" }) {
+		end += settleWithin
+	}
+	s.run(end)
+	return s.result()
+}
+
+// startScene builds a scenario's cluster, and schedules its lines.
+func startScene(sc scene, o Options) *Sim {
 	s := emptySim(o, max(1, o.Seed))
 	s.shape, s.policy, s.calm = sc.shape, ft.DefaultPolicy(), false
 	s.shape.wrongClocks = o.WrongClocks
@@ -184,12 +195,7 @@ func runScene(sc scene, o Options) Result {
 	for _, a := range sc.acts {
 		s.schedule(a)
 	}
-	end := s.shape.storm
-	if slices.ContainsFunc(sc.acts, func(a sceneAct) bool { return a.say[0] == "settle" }) {
-		end += settleWithin
-	}
-	s.run(end)
-	return s.result()
+	return s
 }
 
 // schedule makes a line of the scenario happen, at its time from now.

@@ -13,8 +13,8 @@ import (
 const atOnce = 15 * time.Millisecond
 
 // unannounced returns the documented limit under which a process that a user started with virsh may write before its replica is
-// outdated. It returns an empty limit if no limit applies.
-func (x *instance) unannounced() limit {
+// outdated. It returns nil if no limit applies.
+func (x *instance) unannounced() *limit {
 	h, record := x.at, x.s.truth.ledger.FailoverRecord(x.d.g.protected.pair)
 	isAgentsProcess := x.procs.started != x.qemu() && x.dom.Metadata() != nil
 	switch required, _ := x.qemu().RequiredReplicas(); {
@@ -27,7 +27,7 @@ func (x *instance) unannounced() limit {
 	case required == 0 && x.procs.started != x.qemu() && x.procs.byHand == x.qemu() && record.StartNote.IsOpen(): // the owner has resumed it
 		return limitForced
 	case x.procs.started != x.qemu() || required > 0:
-		return ""
+		return nil
 	case x.dom.Metadata() == nil:
 		return limitNoConsent
 	case x.ownersDoing() && !x.isGuest():
@@ -41,7 +41,7 @@ func (x *instance) unannounced() limit {
 	if x.s.now-max(h.ableSince, h.agent.began, h.agent.proc.FrozenUntil) < noticed {
 		return limitNoConsent
 	}
-	return ""
+	return nil
 }
 
 // recordStop does what libvirt's hook does when a process has ended. It is the only part of the hook that the simulated hosts have.

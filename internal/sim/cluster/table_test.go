@@ -28,6 +28,9 @@ func (f *Figures) Add(o Figures) {
 		f.refusal(k)
 		f.Refusals[k] += n - 1
 	}
+	for l, seeds := range o.excused {
+		f.addExcused(l, seeds...)
+	}
 	f.Elected = append(f.Elected, o.Elected...)
 	f.Ordered = append(f.Ordered, o.Ordered...)
 	f.Settled = append(f.Settled, o.Settled...)
