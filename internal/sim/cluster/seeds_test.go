@@ -76,6 +76,7 @@ func TestSeeds(t *testing.T) {
 		reaches(t, all, countPromised, countTorn, countNoted, countChanged, countFound, countEqual, countWaited, countFreed)
 		reaches(t, all, countSuspended, countResumed, countGivenUp, countStartedLate, countUnheard, twoFaultsIn+opSuspend.name, twoFaultsIn+opPromote.name, twoFaultsIn+opDrill.name)
 	}
+	checkExcuses(t, options(), all)
 	if *table {
 		all.Table(os.Stdout)
 		fmt.Printf("\nviolations %d\n", bad)
@@ -85,12 +86,14 @@ func TestSeeds(t *testing.T) {
 // TestHardSeeds runs a few seeds of -hard.
 func TestHardSeeds(t *testing.T) {
 	tier.Check(t)
-	o := Options{Mutants: Mutants{Nothing: true, Mirrored: true}}
-	runAll(20, 1, o, func(r Result) {
+	var all Figures
+	runAll(20, 1, hardRuns, func(r Result) {
+		all.Add(r.Figures)
 		if v := r.Violation; v != nil {
 			t.Errorf("%v\nreplay: go test ./internal/sim/cluster -run 'TestSeeds$' -hard -seeds 1 -from %d", v, v.Seed)
 		}
 	})
+	checkExcuses(t, hardRuns, all)
 }
 
 // TestHalfBrokenSeeds runs a few seeds of -hard -half-broken.

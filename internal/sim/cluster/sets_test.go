@@ -25,9 +25,7 @@ func TestSets(t *testing.T) {
 			t.Run(strings.TrimSuffix(filepath.Base(f), ".txt")+"/"+leader, func(t *testing.T) {
 				sc := readScene(t, f)
 				sc.acts = append(sc.acts, sceneAct{at: 30 * time.Second, latest: 30 * time.Second, say: []string{"lead", leader}})
-				if r := runScene(sc, Options{}); r.Violation != nil {
-					t.Errorf("%v\n%s", r.Violation, strings.Join(runScene(sc, Options{Trace: true}).Trace, "\n"))
-				}
+				checkScenario(t, sc)
 			})
 		}
 	}
@@ -43,6 +41,7 @@ func TestSetSeeds(t *testing.T) {
 		}
 	})
 	reaches(t, all, countCommitted, countWhole)
+	checkExcuses(t, Options{Sets: true}, all)
 }
 
 // wantScene asks for a number of replicas, with the next one on a host if that is named.
