@@ -35,8 +35,8 @@ var recording = flag.String("record", "", "write the commands, results and ledge
 // finalQueries show the outcome of every recorded scenario, also as text.
 var finalQueries = []string{"status", "status -o wide", "status -o json", "hosts", "hosts -o json", "events", "operations"}
 
-// record plays a scenario, and writes its recording. If the scenario fails, that is part of the recording.
-func record(t *testing.T, list List, skips Skips) {
+// playAndRecord plays a scenario, and writes its recording. If the scenario fails, that is part of the recording.
+func playAndRecord(t *testing.T, list List, skips Skips) {
 	cryptotest.SetGlobalRandom(t, 1)
 	synctest.Test(t, func(t *testing.T) {
 		go collectGarbage(t.Context())

@@ -35,7 +35,7 @@ const quickScenario = "ordinary.steps"
 
 func TestWrittenScenarios(t *testing.T) {
 	if *recording != "" {
-		eachWritten(t, record)
+		eachWritten(t, playAndRecord)
 		return
 	}
 	eachWritten(t, func(t *testing.T, list List, skips Skips) { simulate(t, list, skips) })

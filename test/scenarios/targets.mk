@@ -16,7 +16,8 @@ sim-sets:
 # $(call scenarios,WRITTEN,RANDOM,DEFAULT) returns the test flags that select scenarios. If LIST is set, the test WRITTEN plays
 # that file. Otherwise WRITTEN plays all written scenarios, and the test RANDOM plays SCENARIOS random ones (DEFAULT if unset).
 scenarios = $(if $(LIST),-v -run '$1' -story -lists '$(abspath $(LIST))',-run '$(or $(RUN),$1|$2)' -scenarios $(or $(SCENARIOS),$3) -from $(FROM)) $(if $(LOGS),-logs)
-PLAY_SCENARIOS = GOGC=400 $(GO) test ./test/scenarios -count=1 -timeout 12h -exec 'env TMPDIR=/dev/shm' -shrink
+# In the package's directory, go test prints the table of skipped steps even if all scenarios pass.
+PLAY_SCENARIOS = GOGC=400 $(GO) test -C test/scenarios -count=1 -timeout 12h -exec 'env TMPDIR=/dev/shm' -shrink
 scenarios: ## play random scenarios in virtual time, and reduce each failure to a minimal scenario: make scenarios [SCENARIOS=500] [FROM=1] [LIST=file] [LOGS=1]
 ifdef LIST
 	$(PLAY_SCENARIOS) $(call scenarios,TestWrittenScenarios)
