@@ -30,7 +30,8 @@ VIRTUAL := ./internal/agent ./internal/host/protect ./test/scale
 # These packages do the arithmetic of TLS handshakes, and are compiled without the race detector. They share no memory, and would
 # account for a third of the run time if they were instrumented.
 RACE_MATH := $(addprefix crypto/internal/fips140/,bigmod edwards25519/field mlkem nistec/fiat)
-race-test = CGO_ENABLED=1 $(call go-test,$1) -race $(RACE_MATH:%=-gcflags=%=-race=false) -timeout $(UNIT_TIMEOUT) -run .
+# With several processors, the race detector can crash in a test that uses synctest (golang/go#78156). It finds races with one too.
+race-test = CGO_ENABLED=1 $(call go-test,$1) -race -cpu 1 $(RACE_MATH:%=-gcflags=%=-race=false) -timeout $(UNIT_TIMEOUT) -run .
 
 # GATE is a regular expression for the tests that make test may skip, and that make check must therefore run.
 GATE = $(or $(shell $(TIERS) gate),$(error found no tests that are reserved for make check))
@@ -38,6 +39,9 @@ GATE = $(or $(shell $(TIERS) gate),$(error found no tests that are reserved for 
 TIERED = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $1 | awk '/ .*ftagent\/internal\/base\/tier/ { print $$1 }'
 
 .PHONY: quick quick-as-user unit unit-virtual unit-long race race-concurrent race-real race-virtual page-test mixed
+
+# The tests allocate much and keep little, so they collect garbage less often.
+quick quick-as-user unit unit-virtual unit-long race-concurrent race-real race-virtual: export GOGC := 400
 
 quick:
 	@$(go-test) ./...
@@ -68,7 +72,7 @@ race-real:
 	@$(race-test) -skip '$(RACE_SLOW)' $(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))
 
 race-virtual:
-	@$(race-test) -skip '$(GOROUTINES)$(if $(RACE_SLOW),|$(RACE_SLOW))' -cpu 1 $(VIRTUAL)
+	@$(race-test) -skip '$(GOROUTINES)$(if $(RACE_SLOW),|$(RACE_SLOW))' $(VIRTUAL)
 
 page-test: ## test the web UI in headless Chromium: make page-test [RUN=regexp] [SHOTS=directory for screenshots]
 	@command -v chromium >/dev/null || { apt-get -qq update && apt-get -qq install -y --no-install-recommends chromium >/dev/null; }
