@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 )
 
 func TestAnOldDefinitionThatRunsIsAnAlarm(t *testing.T) {
@@ -66,6 +67,46 @@ func TestAnOutdatedReplicaThatRunsIsAnAlarm(t *testing.T) {
 			if advised != runs {
 				t.Errorf("outdated %s, runs: %v; got the alarms %v", name, runs, alarms)
 			}
+		}
+	}
+}
+
+// unrecordedWorld returns a world after the loss of the cluster state. web runs on host-e, and has lost its metadata before its
+// host has asked a leader for anything.
+func unrecordedWorld(t *testing.T) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.primary(noMetadata)
+	w.replica()
+	return w
+}
+
+// The replica is the only evidence of the protection, and stops being evidence once it is outdated.
+func TestAnUnrecordedGuestGetsItsMetadataFromItsReplica(t *testing.T) {
+	w := unrecordedWorld(t)
+	w.step()
+	if !w.ledger.FailoverRecord("web").Outdated(3) {
+		t.Error("the replica is not outdated")
+	}
+	w.want("restore web at host-e")
+	if m := w.restored[0]; m.Mechanism != ft.MechanismMirror || m.Replication.Generation != 3 {
+		t.Errorf("metadata %+v, %+v: want a mirrored guest of generation 3", m, m.Replication)
+	}
+}
+
+func TestAnUnrecordedGuestWithAnOutdatedReplicaIsFound(t *testing.T) {
+	for name, become := range map[string]func(*world){
+		"in its metadata": func(w *world) { w.replica(outdatedInstance) },
+		"in the ledger": func(w *world) {
+			w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Instance: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+		},
+	} {
+		w := unrecordedWorld(t)
+		become(w)
+		w.want()
+		c := new(w.view()).ProtectedPair("web")
+		if !c.LostMetadata || !strings.Contains(c.Protection.Reason, "ftctl protect web rewrites it") {
+			t.Errorf("outdated %s: got %q, want the advice to protect the guest again", name, c.Protection.Reason)
 		}
 	}
 }

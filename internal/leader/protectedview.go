@@ -200,7 +200,7 @@ func (c *pairMaker) explainMissing(view *ft.PairView, all []reportedInstance, se
 		if secondary.state(c.record).CanTakeOver() && !secondary.metadata().Uncompared && !secondary.guest.ImageMissing {
 			*reason += fmt.Sprintf("; ftctl failover %s --force starts it from its replica on %s", nameInCommands(c.hosts, secondary.guest), secondary.host.Host)
 		}
-	} else if len(all) > 0 && c.runsWithoutMetadata(view.UUID, secondary) {
+	} else if len(all) > 0 && (c.runsWithoutMetadata(view.UUID, secondary) || c.runsUnrecorded(all[0])) {
 		*reason, view.LostMetadata = "its guest has lost ftagent's metadata; ftctl protect "+text.Shell(c.stoppedGuestName(all))+" rewrites it", true
 	}
 }
@@ -211,6 +211,16 @@ func (c *pairMaker) runsWithoutMetadata(uuid string, secondary *reportedInstance
 	primaryHost := c.host(c.record.Host)
 	moved := isReporting(primaryHost) && primaryHost.Guest(uuid) == nil
 	return (secondary != nil || moved) && activeOn(&ft.View{Hosts: c.hosts}, uuid, hasMetadata) != ""
+}
+
+// runsUnrecorded reports whether the guest of the copy s runs on its own host without metadata, and the ledger has no settings
+// from which to rewrite them. That can happen after the loss of the ledger.
+func (c *pairMaker) runsUnrecorded(s reportedInstance) bool {
+	if !c.record.ownership.Spec.Protected || c.record.settings().Mechanism.IsMirroredOrCOLO() {
+		return false
+	}
+	host := activeOn(&ft.View{Hosts: c.hosts}, s.guest.UUID, hasMetadata)
+	return host != "" && host == cmp.Or(c.record.Host, s.metadata().Peer.Host)
 }
 
 // guestNeedingMetadata returns the pair's guest if it is to be protected and has lost its metadata, or nil.

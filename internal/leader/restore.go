@@ -116,6 +116,7 @@ func (d *decision) recordGuests() {
 	d.state.Restoring = restoring
 	var changes []ft.LastKnownChange
 	var events []ft.Event
+	var newRecords []ft.LeaseHolder
 	firstNewAction := len(d.actions)
 	for _, pairView := range d.view.Protected {
 		record := d.record(pairView.Pair)
@@ -131,8 +132,14 @@ func (d *decision) recordGuests() {
 		if d.keepsMetadataAfterEnd(record, guest) {
 			lastKnown = lastKnown.WithEndRevoked()
 		}
-		if record.UUID == guest.guest.UUID && !reflect.DeepEqual(lastKnown, record.LastKnown) && len(changes) < pairsPerEntryMax {
-			changes = append(changes, ft.LastKnownChange{Pair: record.Pair, UUID: record.UUID, LastKnown: lastKnown})
+		// The guest's host has never asked to serve, and will not without metadata. The settings exist only on a replica.
+		needsRecord := record.UUID == "" && isLost && lastKnown.Protected()
+		hasRecord := record.UUID == guest.guest.UUID || needsRecord
+		if hasRecord && !reflect.DeepEqual(lastKnown, record.LastKnown) && len(changes) < pairsPerEntryMax {
+			if needsRecord {
+				newRecords = append(newRecords, ft.LeaseHolder{Pair: record.Pair, UUID: guest.guest.UUID, Host: guest.host.Host})
+			}
+			changes = append(changes, ft.LastKnownChange{Pair: record.Pair, UUID: guest.guest.UUID, LastKnown: lastKnown})
 			events = append(events, terminationEvents(record, guest, lastKnown.Stopped)...)
 			events = append(events, restartEvents(record, guest, lastKnown.Crashes)...)
 		}
@@ -145,6 +152,9 @@ func (d *decision) recordGuests() {
 	if len(changes) > 0 { // This entry must come first, because its data may come from a replica that a later entry outdates.
 		laterActions := slices.Clone(d.actions[firstNewAction:])
 		d.actions = d.actions[:firstNewAction]
+		for _, holder := range newRecords { // With generation 0, this creates the failover record and outdates nothing.
+			d.propose(ledger.Entry{Kind: ledger.EntryStandalone, Instance: &holder})
+		}
 		d.propose(ledger.Entry{Kind: ledger.EntryObserved, LastKnown: changes, Events: events})
 		d.actions = append(d.actions, laterActions...)
 	}
