@@ -299,7 +299,70 @@ func TestAPlannedFailoverDoesNotEndWhileItsSourceServes(t *testing.T) {
 			t.Errorf("switchover %v: %q: want it to stay open", switchover, said)
 		}
 		w.primary(stopped)
+		if switchover { // its source must also have handed the guest over
+			w.putInstance("host-e", ft.RoleSecondary, 3, withPeer("host-b"), mirrored, stopped)
+		}
 		w.want("failover-result web host-e -> host-b done")
+	}
+}
+
+// redefinedTargetWorld returns a world in which the owner has redefined and started the target of a switchover. That has erased
+// whether the replica had declared itself outdated.
+func redefinedTargetWorld(t *testing.T) *world {
+	t.Helper()
+	w := mirrorWorld(t, FailoverAuto)
+	w.commit(ledger.Entry{Kind: ledger.EntryFailover, AuditInfo: ft.AuditInfo{At: w.now}, Failover: &ft.Failover{
+		Pair: "web", Domain: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, RecordRevision: w.ledger.FailoverRecord("web").Revision,
+		Copied: true, Planned: true, Switch: true,
+	}})
+	w.replica(noMetadata, func(g *ft.Guest) { g.State = ft.GuestRunning })
+	return w
+}
+
+func TestATargetThatRunsDoesNotReplaceAHandOver(t *testing.T) {
+	w := redefinedTargetWorld(t)
+	w.primary(stopped)
+	w.want("pause web at host-e")
+	w.refuses("web", "it has stopped")
+	w.want("failover-result web host-e -> host-b failed")
+	if host := w.ledger.FailoverRecord("web").Host; host != "host-e" {
+		t.Errorf("the guest is on %s, want host-e", host)
+	}
+	w.alone(3) // host-e notices that the replica is gone
+	if !w.raises(ft.AlarmStaleCopy) {
+		t.Errorf("got the alarms %v, want one about the stale disks on host-b", w.view().Alarms)
+	}
+}
+
+func TestARedefinedTargetWaitsForTheLostSourceOfItsSwitchover(t *testing.T) {
+	const succeeds = "failover-result web host-e -> host-b done"
+	returnsAs := func(role ft.Role) func(*world) {
+		return func(w *world) {
+			w.hosts["host-e"].state, w.hosts["host-e"].silent, w.hosts["host-e"].mute = ft.StateAlive, false, false
+			w.putInstance("host-e", role, 3, withPeer("host-b"), mirrored, stopped)
+		}
+	}
+	for _, tt := range []struct {
+		become func(*world)
+		want   string
+	}{
+		{returnsAs(ft.RolePrimary), "pause web at host-e"},
+		{returnsAs(ft.RoleSecondary), succeeds},
+		{func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-e"}) }, succeeds},
+	} {
+		for _, anew := range []bool{false, true} {
+			w := redefinedTargetWorld(t)
+			w.loses()
+			if anew {
+				w.newLeader()
+				w.step()
+			}
+			w.after(time.Hour)
+			w.want()
+			wantText(t, "the reason", w.state.Attempts["web"].WaitReason, "ftctl forget host-e")
+			tt.become(w)
+			w.want(tt.want)
+		}
 	}
 }
 

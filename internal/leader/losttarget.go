@@ -25,9 +25,9 @@ func (d *decision) mustAwaitTarget(f ft.Failover, attempt *Attempt) bool {
 	return attempt.TargetLost && !hasReported(d.view.Host(f.To))
 }
 
-// lostTargetText tells the operators that a failover is waiting for its lost target, and how to end the wait.
-func lostTargetText(f ft.Failover) string {
-	return fmt.Sprintf("%[2]s is waiting for %[1]s, which was lost and may have its last writes. Bring it back; or, to discard them and continue on %[3]s: ftctl forget %[1]s", f.To, f.Pair, f.From)
+// lostHostText tells the operators that a failover is waiting for one of its two hosts, and how to end the wait.
+func lostHostText(pair string, lost, other ft.HostID) string {
+	return fmt.Sprintf("%[2]s is waiting for %[1]s, which was lost and may have its last writes. Bring it back; or, to discard them and continue on %[3]s: ftctl forget %[1]s", lost, pair, other)
 }
 
 // sharedDisksWaitText returns instructions for the operator if the target is lost and may have the guest's shared disks open.

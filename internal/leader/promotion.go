@@ -63,10 +63,12 @@ func (d *decision) continueFailover(f ft.Failover, attempt *Attempt) {
 		d.endAsSucceeded(f)
 	case refusal != nil:
 		d.endRefusedFailover(f, attempt, refusal)
+	case kind == ft.FailoverSwitchover && d.isLostLongEnough(f.From) && d.ranWithoutMetadata(f, attempt):
+		attempt.WaitReason = lostHostText(f.Pair, f.From, f.To)
 	case d.whyTryNextReplica(f) != "" && !d.targetMayOpenSharedDisks(f):
 		d.endAsFailed(f, attempt, d.whyTryNextReplica(f))
 	case d.mustAwaitTarget(f, attempt):
-		attempt.TargetLost, attempt.WaitReason = true, lostTargetText(f)
+		attempt.TargetLost, attempt.WaitReason = true, lostHostText(f.Pair, f.To, f.From)
 	case d.isLostLongEnough(f.To) && d.releasedSharedDisks(f): // a promoted target has paused its guest by now, so the old primary may continue
 		d.endAsFailed(f, attempt, fmt.Sprintf("%s is lost", f.To))
 	case d.isLostLongEnough(f.To) && d.endedBeforeHandOver(f):
@@ -114,9 +116,27 @@ func isPromoted(to *ft.HostView, f ft.Failover) bool {
 
 // promotedWithoutMetadata reports whether a failover must count as successful although the target reports the mirrored guest
 // without metadata. No host promotes such a domain, and recordGuests restores metadata only after the failover has ended.
-// Failing the failover would outdate the target, whose disks were in sync and may have newer writes by now. The rule does not
-// apply to COLO, because a COLO secondary runs even before it is promoted.
+// Failing the failover would outdate the target, whose disks were in sync and may have newer writes by now.
+//
+// In a switchover, only the handover shows that they were in sync. Until then the source can write without the target, which
+// then declares itself outdated in the metadata that it has lost.
 func (d *decision) promotedWithoutMetadata(f ft.Failover, attempt *Attempt) bool {
+	return d.ranWithoutMetadata(f, attempt) && (!f.Switch || !d.mayKeepGuest(f))
+}
+
+// mayKeepGuest reports whether the source of a switchover may still have the guest as its primary. A host that an operator has
+// given up does not count.
+func (d *decision) mayKeepGuest(f ft.Failover) bool {
+	from := d.view.Host(f.From)
+	if d.isForgotten(f.From) && !hasReported(from) {
+		return false
+	}
+	return from == nil || !from.Known || keepsGuest(from, f.UUID)
+}
+
+// ranWithoutMetadata reports whether the target reports a mirrored guest without metadata that runs or may have run there, and
+// the source does not serve. It does not apply to COLO, because a COLO secondary runs even before it is promoted.
+func (d *decision) ranWithoutMetadata(f ft.Failover, attempt *Attempt) bool {
 	to, record := d.view.Host(f.To), d.record(f.Pair)
 	if !ofMirroredGuest(f, record.LastKnown.Settings.Mechanism) || !hasReported(to) {
 		return false
@@ -129,8 +149,6 @@ func (d *decision) promotedWithoutMetadata(f ft.Failover, attempt *Attempt) bool
 		return false
 	case g.State.Active(): // a paused domain may be just the replica's process, which libvirt shows like a paused guest
 		return g.State == ft.GuestRunning
-	case f.Switch && keepsGuest(d.view.Host(f.From), f.UUID):
-		return false
 	}
 	return attempt.MaybeAsked && rivalHostOf(d.view, record.ownership, f) == "" // the guest may have run on the target
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -138,8 +139,12 @@ func (p *operator) rescue(l *lead) bool {
 	s := p.s
 	wait := slices.ContainsFunc(l.a.voter.Ledger.FailoverRecords, ft.FailoverRecord.FailoverInProgress) || s.backsUp()
 	for _, w := range l.a.voter.Ledger.FailoverRecords {
-		if l.Newest().Attempt(w).WaitReason != "" && s.host(w.Failover.To).gone {
+		switch why := l.Newest().Attempt(w).WaitReason; {
+		case why == "":
+		case s.host(w.Failover.To).gone:
 			p.forsake(l, w.Failover.To)
+		case strings.HasSuffix(why, "ftctl forget "+string(w.Failover.From)) && s.host(w.Failover.From).gone:
+			p.forsake(l, w.Failover.From)
 		}
 	}
 	for _, g := range s.guests {
