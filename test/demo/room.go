@@ -73,7 +73,7 @@ func (r *simCluster) close() { _ = r.page.Close() }
 func (r *simCluster) file(name string) string { return filepath.Join(r.dir, name) }
 
 // settings is the template for a host's configuration. As in a new cluster, guests are mirrored and fail over automatically,
-// but cluster.interval and auto.brake_within are shorter.
+// but cluster.interval and auto.brake_within are shorter. No verification is scheduled, so the demo is the same at night.
 const settings = `
 [host]
 name = %q
@@ -107,6 +107,8 @@ key = %q
 programs = %q
 [group]
 programs = %q
+[verify]
+every = "0s"
 [auto]
 brake_within = "` + brakeWithin + `"
 `
