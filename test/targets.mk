@@ -38,10 +38,10 @@ GATE = $(or $(shell $(TIERS) gate),$(error found no tests that are reserved for 
 # $(call TIERED,PACKAGES) lists those of PACKAGES that exclude some tests from make test. Passing -run enables these tests.
 TIERED = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $1 | awk '/ .*ftagent\/internal\/base\/tier/ { print $$1 }'
 
-.PHONY: quick quick-as-user unit unit-virtual unit-long race race-concurrent race-real race-virtual page-test mixed
+.PHONY: quick quick-as-user unit unit-agent unit-scenarios unit-virtual unit-long race race-concurrent race-real race-virtual page-test mixed
 
 # The tests allocate much and keep little, so they collect garbage less often.
-quick quick-as-user unit unit-virtual unit-long race-concurrent race-real race-virtual: export GOGC := 400
+quick quick-as-user unit unit-agent unit-scenarios unit-virtual unit-long race-concurrent race-real race-virtual: export GOGC := 400
 
 quick:
 	@$(go-test) ./...
@@ -50,14 +50,23 @@ quick:
 quick-as-user:
 	@.ci/as-user $(go-test) -exec '$(CURDIR)/.ci/isolated' ./...
 
-# Together, unit, unit-virtual and race-concurrent run the tests that make test leaves to make check.
+# Together, unit, unit-agent, unit-scenarios, unit-virtual and race-concurrent run the tests that make test leaves to make check.
+# The tests of the demo mostly wait in real time, so more of them run at once.
 unit:
-	@$(go-test) -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))))
+	@$(go-test) -parallel 4 -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))))
 	@$(call race-test,-native) -tags libvirt_native ./internal/machine/virt ./cmd/ftagent
 
 # In virtual time, a second CPU would mostly wait for the first, and the agents' files need no disk.
+virtual-test = $(go-test) -exec 'env TMPDIR=/dev/shm' -cpu 1 -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)'
+# The two largest packages have targets of their own, so that neither begins last and then keeps only one CPU busy.
+unit-agent:
+	@$(virtual-test) ./internal/agent
+
+unit-scenarios:
+	@$(virtual-test) ./test/scenarios
+
 unit-virtual:
-	@$(go-test) -exec 'env TMPDIR=/dev/shm' -cpu 1 -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(VIRTUAL) $(RACELESS)))
+	@$(virtual-test) -p 1 $$($(call TIERED,$(filter-out ./internal/agent ./test/scenarios,$(VIRTUAL) $(RACELESS))))
 
 unit-long:
 	@$(go-test) -timeout $(UNIT_TIMEOUT) -run '$(LONG)' ./...
