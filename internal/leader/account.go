@@ -70,9 +70,11 @@ func (c *statusBuilder) locate() {
 			guest.Name, guest.UUID = h.Domain, h.UUID
 		}
 	}
-	// A mirrored guest or COLO pair has a UUID in the view even if no host reports an instance.
+	// A mirrored guest or COLO pair has a UUID even if no host reports an instance, or has ever reported one to this leader.
 	if view := c.views[pair.Name]; view != nil {
 		guest.UUID = view.UUID
+	} else if pair.Mechanism.IsMirroredOrCOLO() {
+		guest.UUID = cmp.Or(guest.UUID, a.record.UUID)
 	}
 	if h := pair.Primary; h != nil {
 		guest.Name = h.Domain
