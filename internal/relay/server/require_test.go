@@ -75,6 +75,25 @@ func TestAWriteIsHeldUntilALostReplicaIsDropped(t *testing.T) {
 	}
 }
 
+func TestZeroesAndFlushesInFlightAreHeldLikeWrites(t *testing.T) {
+	for name, q := range map[string]nbd.Request{
+		"zeroes": {Command: nbd.WriteZeroes, Length: page},
+		"flush":  {Command: nbd.Flush},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			p, c := r.require(1), r.open("vda")
+			r.acknowledged(write(c, 1)) // A flush without an earlier write is not sent.
+			p.Hook(failing("a", nbd.ESHUTDOWN))
+			w := begin(func() error { return c.Do(q, nil) })
+			r.until("disconnected", func() bool { return r.replica(1).Disconnected })
+			r.held(w)
+			r.must(r.relay.Drop(t.Context(), uuid, 1))
+			r.acknowledged(w)
+		})
+	}
+}
+
 func TestAWriteWaitsForAllReplicas(t *testing.T) {
 	r := newRig(t)
 	old, next := r.require(1), r.require(2)
