@@ -222,6 +222,7 @@ func TestCancellingAWaitingOperationLeavesTheOtherAlone(t *testing.T) {
 		drain := c.begins(t.Context(), c.nodes["b"].client, "drain host-f --primaries --yes")
 		c.onA("cancel "+c.awaitOperation("drain", wire.OperationWaiting).ID, 0, "is cancelled")
 		drain.endsWith(t, exit.Failed, "it was cancelled")
+		elapse(5*time.Second, "a cancellation of the switchover would take effect")
 		release()
 		first.endsWith(t, 0, "web is running on host-b")
 	})
