@@ -54,6 +54,21 @@ func (c *cluster) endShutdown(letter string) {
 	c.isolate(n, true)
 }
 
+// db and mail run on host-e.
+func TestGuestsLeaveInOrderOfPriority(t *testing.T) {
+	withThreeMirrored(t, func(c *cluster) {
+		c.onA("protect mail --priority 5 --yes", 0, "")
+		c.beginShutdown("e")
+		var got []string
+		for _, e := range c.eventsWhere(func(e ft.Event) bool { return e.Switch }) {
+			got = append(got, e.Pair+" "+e.Outcome)
+		}
+		if want := []string{"mail begun", "mail done", "db begun", "db done"}; !slices.Equal(got, want) {
+			c.t.Errorf("got the switchovers %q, want %q", got, want)
+		}
+	})
+}
+
 func TestAGuestThatCannotLeaveStartsWithItsHost(t *testing.T) {
 	for name, before := range map[string]func(*cluster){
 		"during a pause":          func(c *cluster) { c.onA("pause", 0, "") },
