@@ -4,6 +4,7 @@ import (
 	"context"
 	"path"
 	"regexp"
+	"testing"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -64,12 +65,28 @@ func (w *simWorld) NewestPoint(uuid string) Point {
 
 var restoredImage = regexp.MustCompile(`^(g\d)x*-vda(-\d+)?\.qcow2$`)
 
-// uuidInName matches the part of a UUID that a replica's image gets if another guest's image has its path.
-var uuidInName = regexp.MustCompile(`-[0-9a-f]{8}(\.qcow2|\.raw)$`)
+// uuidInName matches the part of a UUID that a replica's image gets if another guest's image has its path, and the number
+// that follows if that name is taken too.
+var uuidInName = regexp.MustCompile(`-[0-9a-f]{8}(?:-\d+)?(\.qcow2|\.raw)$`)
 
 // imageName returns the name by which the model knows an image. A restore gives the first disk a new file, and a replica's file may
 // have another name than the guest's. Both keep the original name in the model.
 func imageName(file string) string {
 	name := uuidInName.ReplaceAllString(path.Base(file), "$1")
 	return restoredImage.ReplaceAllString(name, "$1.qcow2")
+}
+
+func TestImagesKeepTheirNamesInTheModel(t *testing.T) {
+	for file, want := range map[string]string{
+		"/images/g1.qcow2":                  "g1.qcow2",
+		"/images/g1-01010101.qcow2":         "g1.qcow2",
+		"/images/g1-01010101-2.qcow2":       "g1.qcow2",
+		"/images/g1-vda-2-01010101-3.qcow2": "g1.qcow2",
+		"/images/data12.raw":                "data12.raw",
+		"/images/data12-01010101-2.raw":     "data12.raw",
+	} {
+		if got := imageName(file); got != want {
+			t.Errorf("imageName(%q) = %q, want %q", file, got, want)
+		}
+	}
 }
