@@ -60,6 +60,9 @@ func (b *publisher) rememberedStatus(old *uptime.Guest) ft.GuestStatus {
 	switch {
 	case old.Current.State == uptime.Stopped:
 		guest.State = ft.ServiceOff
+		if b.stateOf(old.Host) == ft.StateDead {
+			b.recordLoss(&guest)
+		}
 	case !b.markUnpairedIfHostUnreachable(&guest):
 		guest.State, guest.Reason = ft.ServiceUnknown, fmt.Sprintf("its host, %s, has not reported to this leader", old.Host)
 	case guest.State == ft.ServiceDown:
