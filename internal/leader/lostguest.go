@@ -36,10 +36,14 @@ type copySurvey struct {
 	dead, unconfirmed []ft.HostID
 }
 
-// surveyCopies examines each host that the guest's record lists, or that has reported one of the given domains.
+// surveyCopies examines each host that the guest's record lists, that has reported one of the given domains, or on which an
+// earlier leader last saw the guest.
 func (d *decision) surveyCopies(uuid string, domains []reportedInstance) copySurvey {
 	survey := copySurvey{record: d.ownerships().guest(uuid, pairNameIn(domains))}
 	hosts := slices.Concat(hostsWithCopies(survey.record, domains), d.hostsWithUnlistedCopies(survey.record))
+	if host := d.rememberedHost(uuid); host != "" {
+		hosts = append(hosts, host)
+	}
 	for _, host := range slices.Compact(slices.Sorted(slices.Values(hosts))) {
 		view := d.view.Host(host)
 		domain := findInstance(domains, ft.Instance{Host: host, UUID: uuid})

@@ -9,7 +9,7 @@ import (
 )
 
 // A host that was lost together with the previous leader has never reported to this one. This file adds its guests to the status
-// from the ledger's record of the guests. No decision depends on them.
+// from the ledger's record of the guests. The only decision that depends on them is the restore of such a guest.
 
 // withRememberedGuests completes the statuses of the guests that hosts have reported.
 func (b *publisher) withRememberedGuests(guests []ft.GuestStatus) []ft.GuestStatus {
@@ -47,6 +47,19 @@ func (b *publisher) isUnreported(host ft.HostID) bool {
 	view := b.decision.view.Host(host)
 	hasReported := view != nil && view.Known
 	return host != "" && !hasReported && !b.decision.isForgotten(host)
+}
+
+// rememberedHost returns the host on which an unprotected guest was last seen, if that host has not reported to this leader. The
+// guest's ownership record may not list the host, because it does not follow the migrations of an unprotected guest.
+func (d *decision) rememberedHost(uuid string) ft.HostID {
+	old := d.state.Ledger.Uptime.Guest(uuid)
+	if old == nil || old.Current.State == uptime.Absent || old.Pair != "" {
+		return ""
+	}
+	if view := d.view.Host(old.Host); view != nil && view.Known {
+		return ""
+	}
+	return old.Host
 }
 
 func (b *publisher) rememberedStatus(old *uptime.Guest) ft.GuestStatus {

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -227,7 +228,7 @@ func givenUpForRestore(f ft.Failover) ledger.Entry {
 
 // protectForRestore protects a guest again on its old host, because only the record of a protected guest can retire copies.
 func (d *decision) protectForRestore(survey copySurvey, r wire.RestoreRequest, pair string) ([]ledger.Entry, error) {
-	primaryHost := survey.record.PrimaryHost
+	primaryHost := cmp.Or(d.rememberedHost(r.UUID), survey.record.PrimaryHost)
 	if primaryHost == "" {
 		primaryHost = hostsWithCopies(survey.record, domainsOf(d.view, r.UUID))[0]
 	}
