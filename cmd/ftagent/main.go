@@ -255,7 +255,7 @@ func hypervisorOf(c *config.Config, log zerolog.Logger) (agent.Hypervisor, error
 		return virt.None{}, nil
 	}
 	return virt.New(virt.Options{
-		Driver: c.Libvirt.Driver, Socket: c.Libvirt.Socket, CallTimeout: c.Libvirt.Timeout, SharedPaths: c.Libvirt.SharedPaths,
+		Host: string(c.Host.Name), Driver: c.Libvirt.Driver, Socket: c.Libvirt.Socket, CallTimeout: c.Libvirt.Timeout, SharedPaths: c.Libvirt.SharedPaths,
 		VolumesSocket: lvm.Socket, Log: log.With().Str("component", "virt").Logger(),
 	})
 }

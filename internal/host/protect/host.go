@@ -179,6 +179,10 @@ type Hypervisor interface {
 	MediumSum(ctx context.Context, file string) (string, error)
 	// CheckMedium returns a *qmp.StalledMediumError if the file server of a medium does not answer.
 	CheckMedium(ctx context.Context, file string) error
+	// OnFileServers returns those of the media that are in a drive and may depend on another machine.
+	OnFileServers(ctx context.Context, media []ft.Medium) []ft.Medium
+	// Eject empties a drive of a running process, but not in its persistent definition. It hangs if the medium's file server does.
+	Eject(ctx context.Context, uuid, drive string) error
 	// ReadMedium returns a range of a medium's file, for a wire.MediumRequest.
 	ReadMedium(ctx context.Context, file string, offset, length uint64) ([]byte, error)
 	// StoreMedium returns the path of a file on this host that has the digest sum. If there is none, it stores content in a new file.

@@ -15,10 +15,13 @@ func LooksUpEveryImage(command string) bool { return command == queryBlock || co
 
 // StalledMediumError means that the file server of a medium in one of a guest's drives does not answer. A Monitor returns it
 // instead of sending a command for which LooksUpEveryImage is true. It counts as a refusal, because the command has had no effect.
-type StalledMediumError struct{ Path string }
+type StalledMediumError struct {
+	Path string
+	Host string // Host is the host that gets no answer. Other hosts may still reach the server.
+}
 
 func (e *StalledMediumError) Error() string {
-	return fmt.Sprintf("the file server of the medium %s does not answer", text.Verbatim(e.Path))
+	return fmt.Sprintf("the file server of the medium %s on %s does not answer", text.Verbatim(e.Path), e.Host)
 }
 
 // Unwrap makes Refused true for the error.

@@ -35,6 +35,8 @@ import (
 
 // Options configure a Client.
 type Options struct {
+	// Host is this host's name, for error messages.
+	Host string
 	// Driver is DriverRPC or DriverNative. The default is DriverRPC.
 	Driver string
 	// Socket is the path of the daemon's socket. If it is empty, each connection attempt tries the default sockets of virtqemud

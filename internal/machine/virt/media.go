@@ -85,6 +85,28 @@ func (c *Client) WithMedia(doc string, media []ft.Medium) (string, error) {
 	})
 }
 
+// Eject empties a drive of a running guest, even if its tray is locked, and leaves the persistent definition as it is
+// (virDomainUpdateDeviceFlags). QEMU and libvirt both wait for the medium's file server, so call CheckMedium first.
+func (c *Client) Eject(ctx context.Context, uuid, drive string) error {
+	return c.onGuest(ctx, uuid, "eject", c.o.CallTimeout, func(lv link, dom libvirt.Domain) error {
+		running, err := lv.DomainGetXMLDesc(dom, 0)
+		if err != nil {
+			return err
+		}
+		domain, err := parseTag(running)
+		if err != nil {
+			return err
+		}
+		for _, disk := range domain.all("devices/disk") {
+			if disk.get("target/@dev") == drive {
+				disk.drop("source backingStore auth encryption").set("type", "file")
+				return lv.DomainUpdateDeviceFlags(dom, disk.String(), libvirt.DomainDeviceModifyLive|libvirt.DomainDeviceModifyForce)
+			}
+		}
+		return fmt.Errorf("the guest has no drive %s", drive)
+	})
+}
+
 // ReadMedium returns a part of a read-only image.
 func (c *Client) ReadMedium(ctx context.Context, file string, offset, length uint64) (part []byte, err error) {
 	err = c.onFile(ctx, file, func(lv link, v libvirt.StorageVol) (err error) {

@@ -36,7 +36,13 @@ func (c *Client) remoteMedia(ctx context.Context, f *cachedGuest) []ft.Medium {
 	if len(f.dom.loadedDrives) == 0 {
 		return nil
 	}
-	media, _ := c.Media(f.xml)             // The definition was parsed when the guest was cached.
+	media, _ := c.Media(f.xml) // The definition was parsed when the guest was cached.
+	return c.OnFileServers(ctx, media)
+}
+
+// OnFileServers returns those of the media that are in a drive, and that depend on another machine or may do so. The path of each
+// is the first one in its chain of symbolic links that may be remote.
+func (c *Client) OnFileServers(ctx context.Context, media []ft.Medium) []ft.Medium {
 	mounts, _ := os.ReadFile(c.mountTable) // Without the table, only statfs decides.
 	var remote []ft.Medium
 	for _, m := range media {
@@ -221,7 +227,7 @@ func (c *Client) renewAttributes(ctx context.Context, file string) (renewedFile,
 	case <-request.done:
 		return request.renewed, nil
 	case <-waitCtx.Done():
-		return renewedFile{}, cmp.Or(ctx.Err(), error(&qmp.StalledMediumError{Path: file}))
+		return renewedFile{}, cmp.Or(ctx.Err(), error(&qmp.StalledMediumError{Path: file, Host: c.o.Host}))
 	}
 }
 

@@ -267,3 +267,24 @@ func TestLocalFilesDoNotWaitForAStalledFUSEMount(t *testing.T) {
 		}
 	})
 }
+
+func TestAnEjectChangesOnlyTheSourceOfTheRunningDrive(t *testing.T) {
+	const procUpdateDevice = 174
+	const drive = `<disk type='volume' device='cdrom'><source pool='isos' volume='debian.iso'/><backingStore/><target dev='sda'/><alias name='sata0-0-0'/></disk>`
+	synctest.Test(t, func(t *testing.T) {
+		var got string
+		d := hosting()
+		d.set(procLookupByUUID, func([]byte) reply { return reply{payload: dom(nil, "b", 1, 7)} })
+		d.set(procGetXML, func([]byte) reply {
+			return reply{payload: str(nil, strings.Replace(small("b", 1), "</devices>", drive+"</devices>", 1))}
+		})
+		d.set(procUpdateDevice, func(args []byte) reply { got = string(args); return reply{} })
+		if err := start(t, d).Eject(t.Context(), uuidN(1), "sda"); err != nil {
+			t.Fatal(err)
+		}
+		const want, liveAndForce = `<disk type='file' device='cdrom'><target dev='sda'/><alias name='sata0-0-0'/></disk>`, "\x05"
+		if !strings.Contains(got, want) || !strings.HasSuffix(got, liveAndForce) {
+			t.Errorf("got %q, want %s, live and forced", got, want)
+		}
+	})
+}

@@ -384,6 +384,10 @@ func (h *Host) Quit(ctx context.Context, uuid string) error {
 		if d.QEMU == nil {
 			return errors.New("domain is not running")
 		}
+		if h.checkMedia(d.Live.Media...) != nil { // libvirt hangs when it restores the medium's label.
+			h.ends(d)
+			return errMonitor
+		}
 		takes = d.timeToEnd()
 		h.ends(d)
 		return nil

@@ -2,7 +2,10 @@ package qemusim
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/machine/qmp"
@@ -15,6 +18,40 @@ const (
 	stalledPrefix  = "stalled:"  // its file server does not answer
 	uncachedPrefix = "uncached:" // each look-up reaches its file server
 )
+
+// FileServer is the directory at which every host has mounted a file server.
+const FileServer = "/nas/"
+
+// OnFileServers returns those of the media that are in a drive and on a file server.
+func (*Host) OnFileServers(_ context.Context, media []ft.Medium) []ft.Medium {
+	return slices.DeleteFunc(slices.Clone(media), func(m ft.Medium) bool {
+		isRemote := m.Network || strings.HasPrefix(m.Path, FileServer)
+		return !m.Drive || !isRemote
+	})
+}
+
+// Eject empties a drive of a process. If the medium's file server does not answer, neither does libvirt.
+func (h *Host) Eject(ctx context.Context, uuid, drive string) error {
+	return h.on(ctx, uuid, func(d *Domain) error {
+		if err := h.call("eject"); err != nil {
+			return err
+		}
+		if d.QEMU == nil {
+			return errors.New("domain is not running")
+		}
+		i := slices.IndexFunc(d.Live.Media, func(m ft.Medium) bool { return m.Drive && m.Target == drive })
+		if i < 0 {
+			return fmt.Errorf("the guest has no drive %s", drive)
+		}
+		if h.checkMedia(d.Live.Media[i]) != nil {
+			return errMonitor
+		}
+		d.Live.Media = slices.Clone(d.Live.Media)
+		d.Live.Media[i] = ft.Medium{Target: drive, Drive: true}
+		h.changed()
+		return nil
+	})
+}
 
 // MountUncached puts a medium on a mount without a cache of attributes, for this host. The world must be locked.
 func (h *Host) MountUncached(file string) { h.Files[uncachedPrefix+file] = "" }
@@ -32,7 +69,7 @@ func (h *Host) checkMedia(media ...ft.Medium) error {
 	if i < 0 {
 		return nil
 	}
-	return &qmp.StalledMediumError{Path: media[i].Path}
+	return &qmp.StalledMediumError{Path: media[i].Path, Host: string(h.Name)}
 }
 
 // CheckMedium returns an error if the file server of a medium does not answer.
