@@ -36,7 +36,7 @@ func (r *Replicas) checkCanReceive(ctx context.Context, g ft.Guest) error {
 
 // missingPart names a part of the guest's definition that this host can neither provide nor substitute, or returns an empty
 // string. It also updates lastCheck with the parts that would be substituted, whether the process uses so much memory that its
-// restart would be slow, and whether it is due for a restart.
+// restart would be slow, and whether it is due for a restart or an eject.
 func (r *Replicas) missingPart(ctx context.Context, g ft.Guest, def protect.Definition) (string, error) {
 	original, err := def.OriginalDefinition(g.Pair.AsPrimary())
 	if err != nil {
@@ -47,10 +47,10 @@ func (r *Replicas) missingPart(ctx context.Context, g ft.Guest, def protect.Defi
 		return "", err
 	}
 	r.recordIfHeavy(ctx, g)
-	renewalReason := r.isRenewalDue(ctx, g)
+	holds := r.isRenewalDue(ctx, g) || g.State.Active() && len(r.mediaToEject(ctx, g.UUID)) > 0
 	memoryOf(r.Workers, g.UUID).lastCheck.Change(func(c *lastCheck) {
 		c.adapted = adaptation.Notes
-		c.needsRenewal = renewalReason
+		c.needsRenewal = holds
 	})
 	return adaptation.Lacks, nil
 }

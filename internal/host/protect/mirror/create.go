@@ -58,6 +58,9 @@ func (r *Replicas) create(ctx context.Context, creation protect.Creation, dial D
 		return endpoint, err
 	}
 	if creation.Definition, err = r.placeImages(ctx, &creation.Request, uuid, g); err != nil {
+		if creation.Found == protect.FindSame && inSync(g) {
+			err = refuseIfStalled(err)
+		}
 		return endpoint, err
 	}
 	if err := r.checkCanEncrypt(ctx, creation); err != nil {

@@ -25,6 +25,7 @@ type updates struct {
 	generation     int    // generation is the generation in the guest's metadata that the other fields apply to.
 	failures       int    // failures counts consecutive failed attempts.
 	behindReason   string // behindReason is why the replica could not be updated, or empty.
+	isStalled      bool   // isStalled means that behindReason is a medium's file server. The definition may then be unchanged.
 	outdatedReason string // outdatedReason is why the replica's host has outdated it, or empty. The guest must then drop the replica.
 }
 
@@ -61,6 +62,7 @@ func (d *Driver) followDefinition(ctx context.Context, g ft.Guest) time.Duration
 			u.behindReason = ""
 		} else if errors.As(err, new(*ft.Refusal)) || u.failures >= maxFailuresInARow {
 			u.behindReason = err.Error()
+			u.isStalled = isStalled(err)
 		}
 	})
 	if err := d.rotateIfWritten(qmp.Periodic(ctx), g.UUID); err != nil {
@@ -110,7 +112,7 @@ func (d *Driver) ShortfallOf(g ft.Guest) Shortfall {
 	if u.generation != g.Pair.Replication.Generation {
 		u = updates{}
 	}
-	shortfall := Shortfall{Useless: cmp.Or(staleSources(g), u.outdatedReason), Behind: describeLag(unsyncedDisks(g), u.behindReason)}
+	shortfall := Shortfall{Useless: cmp.Or(staleSources(g), u.outdatedReason), Behind: u.describeLag(unsyncedDisks(g))}
 	if m := g.Pair.Replication; m.Uncompared && shortfall.Behind == "" {
 		shortfall.Behind = ft.BeingCompared(m.Peer.Host)
 	}
@@ -118,13 +120,15 @@ func (d *Driver) ShortfallOf(g ft.Guest) Shortfall {
 }
 
 // describeLag describes what the guest would be missing after a failover, or returns an empty string. unsynced lists the disks
-// that are not copied yet, and behind is why the last update of the replica failed.
-func describeLag(unsynced []string, behind string) string {
-	switch {
+// that are not copied yet.
+func (u updates) describeLag(unsynced []string) string {
+	switch behind := u.behindReason; {
 	case len(unsynced) > 0 && behind != "":
 		return notInSync(unsynced) + "; " + behind
 	case len(unsynced) > 0:
 		return notInSync(unsynced)
+	case behind != "" && u.isStalled:
+		return "changes to its definition cannot reach its replica: " + behind
 	case behind != "":
 		return "its replica would start with an older definition: " + behind
 	}

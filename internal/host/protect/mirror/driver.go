@@ -148,7 +148,11 @@ func (*Driver) Sync(_ context.Context, g ft.Guest, st protect.State) (protect.Sy
 
 // Create makes a replica, or updates the one that exists.
 func (d *Driver) Create(ctx context.Context, creation protect.Creation) (wire.Endpoint, error) {
-	return d.Replicas.create(ctx, creation, d.dialMap)
+	endpoint, err := d.Replicas.create(ctx, creation, d.dialMap)
+	if err == nil {
+		d.Replicas.ejectRemoteMedia(ctx, creation.Definition.Guest().UUID)
+	}
+	return endpoint, err
 }
 
 // Promote starts a guest from its replica on this host, for a failover. It ignores the given lease, and asks the leader for a

@@ -19,7 +19,7 @@ type memory struct {
 	updateBasis         worker.Cell[updateBasis]            // cleared when an update begins; valid only for its revision
 	rotated             worker.Cell[writeMark]              // valid only for its revision
 	withoutRelay        worker.Cell[worker.Revision]        // valid only for the stored revision
-	sentDefinitions     worker.Cell[sentDefinitions]        // cleared by ResendDefinition
+	sentDefinitions     worker.Cell[sentDefinitions]        // marked as due again by ResendDefinition
 	sentDigests         worker.Cell[sentDigests]            // outlives the process, for its shutdown record; cleared with offStatus
 	newDisksPace        worker.Cell[newDisksPace]           // replaced for each new generation
 	resizes             worker.Cell[resizes]                // cleared when a resize may have begun, so that QEMU is queried again

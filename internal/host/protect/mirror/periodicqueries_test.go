@@ -33,6 +33,8 @@ type withMedium struct {
 	agent *protecttest.Agent // the agent on p
 	// isPeerSilent makes the agents fail to describe their guests to each other.
 	isPeerSilent atomic.Bool
+	// ignoresEmptyDrives makes lookUpsIn leave out the processes that do not have the medium open.
+	ignoresEmptyDrives bool
 }
 
 func newWithMedium(t *testing.T, isCached bool) *withMedium {
@@ -92,7 +94,10 @@ func (w *withMedium) beforeEachCommand(do func(command string)) {
 	w.Lock()
 	defer w.Unlock()
 	for _, h := range w.Hosts {
-		if h.Dom() != nil && h.QEMU() != nil {
+		if h.Dom() == nil || h.QEMU() == nil {
+			continue
+		}
+		if !w.ignoresEmptyDrives || hasInstaller(h) {
 			h.QEMU().Before = do
 		}
 	}
@@ -180,6 +185,7 @@ func TestNoTimerMakesQEMULookUpAnUncachedMedium(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWithMedium(t, false)
+				w.ignoresEmptyDrives = true
 				tt.prepare(w)
 				for sender, count := range w.lookUpsIn(20 * time.Minute) {
 					t.Errorf("%d queries from %s", count, sender)

@@ -72,6 +72,9 @@ func judgeOutdated(host ft.HostID, ref wire.SecondaryRef, g ft.Guest, st protect
 // last heartbeat and so overlaps with it.
 func (r *Replicas) takeOver(ctx context.Context, ref wire.SecondaryRef, g ft.Guest, dial DialMap) (err error) {
 	beganAt := clock.Now(ctx)
+	if err := r.checkMediaForFailover(ctx, g); err != nil {
+		return err
+	}
 	original := wire.OriginalDomain{Autostart: g.Pair.Replication.Autostart}
 	images := g.Pair.Replication.Images
 	mayHaveLease := true // Assume a lease, in case an earlier attempt was interrupted after it revoked the primary.

@@ -37,7 +37,7 @@ type lastCheck struct {
 	leftOut       []string   // leftOut lists the replica's disks that the definition for a failover does not have.
 	needsReopen   bool       // needsReopen asks the guest's host to have the exports reopened, to load new certificates.
 	adapted       []string   // adapted describes the parts of the definition that this host would substitute.
-	needsRenewal  bool       // needsRenewal means that the process is due for a restart: see isRenewalDue.
+	needsRenewal  bool       // needsRenewal means that the process is due for a restart or an eject: see isRenewalDue and mediaToEject.
 	heavy         bool       // heavy means that the process has so much memory that its restart may be slow.
 	bootSize      ft.Compute // bootSize is the size with which a failover would boot the guest.
 	failures      int        // failures counts consecutive checks that ended in an error instead of a result.

@@ -29,6 +29,9 @@ func (r *Replicas) Reopen(ctx context.Context, req wire.ReopenRequest) error {
 			}
 		}
 		_, err = r.startAndExport(ctx, g, writer)
+		if err == nil && !g.State.Active() { // A process that was already running may be about to receive the guest.
+			r.ejectRemoteMedia(ctx, g.UUID)
+		}
 		return err
 	})
 }

@@ -41,7 +41,7 @@ func (d *Driver) switchOver(ctx context.Context, lease protect.Lease, ref wire.S
 	if g, err := d.Hypervisor.Guest(ctx, ref.UUID); d.hasStopped(g, err) {
 		return refuseIfPeerReplaced(d.abortStopped(ctx, ref, g))
 	}
-	defer func() { err = d.refuseIfHeld(ctx, ref, err) }()
+	defer func() { err = d.refuseIfHeld(ctx, ref, d.refuseSwitchIfStalled(ctx, ref.UUID, err)) }()
 	job, err := d.Open(ctx, lease, ref)
 	if err != nil {
 		return err

@@ -115,7 +115,7 @@ func (j *Job) checkReplicaNeeds(ctx context.Context, replica ft.Replica) {
 }
 
 // needsDefinition reports whether a replica's description shows a problem that resending the guest's definition may fix. Holds
-// means that the replica's process is due for a restart, which needs the definition.
+// means that the replica's process is due for a restart or an eject, which only an update does.
 func needsDefinition(replica ft.Guest) bool {
 	return replica.Unready != "" || replica.HoldsResources || !inSync(replica)
 }
@@ -123,7 +123,14 @@ func needsDefinition(replica ft.Guest) bool {
 // SendDefinition sends the guest's definition to the hosts of its replicas, if it has changed since it was last sent.
 func (j *Job) SendDefinition(ctx context.Context) error {
 	digests := j.currentDigests(ctx) // Take the digests first, so that they are never newer than what is sent.
-	err := j.eachReplica(func(r ft.Replica) error { return j.sendDefinitionTo(ctx, r) })
+	err := j.eachReplica(func(r ft.Replica) error {
+		err := j.sendDefinitionTo(ctx, r)
+		_, hasIt := memoryOf(j.Workers, j.Order.GuestUUID()).sentDefinitions.Get()[r.Host]
+		if hasIt && isStalled(err) {
+			return nil // Only a repetition has failed, and it is still due.
+		}
+		return err
+	})
 	if err == nil {
 		memoryOf(j.Workers, j.Order.GuestUUID()).sentDigests.Set(digests)
 	}
@@ -141,9 +148,10 @@ func (j *Job) sendDefinitionTo(ctx context.Context, r ft.Replica) error {
 		return err
 	}
 	fingerprint := fmt.Sprint(r.Generation, j.Metadata.Replication.Copied(), req.Metadata.Replication.Machine, *req.Original, media)
-	sent := sentDefinitions{}
-	maps.Copy(sent, memoryOf(j.Workers, j.Order.GuestUUID()).sentDefinitions.Get())
-	if sent[r.Host] == fingerprint {
+	sent := &memoryOf(j.Workers, j.Order.GuestUUID()).sentDefinitions
+	if last := sent.Get()[r.Host]; last.fingerprint != fingerprint {
+		sent.Change(func(all *sentDefinitions) { *all = all.without(r.Host) })
+	} else if !last.isDueAgain {
 		return nil
 	}
 	if err := j.AddFromQEMU(ctx, &req, r.Generation); err != nil {
@@ -164,16 +172,38 @@ func (j *Job) sendDefinitionTo(ctx context.Context, r ft.Replica) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", r.Host, err)
 	}
-	sent[r.Host] = fingerprint
-	memoryOf(j.Workers, j.Order.GuestUUID()).sentDefinitions.Set(sent)
+	sent.Change(func(all *sentDefinitions) {
+		*all = all.without(r.Host)
+		(*all)[r.Host] = sentDefinition{fingerprint: fingerprint}
+	})
 	return nil
 }
 
-// sentDefinitions has, for each host of a guest's replicas, a fingerprint of the definition that was last sent to it.
-type sentDefinitions map[ft.HostID]string
+// sentDefinitions has, for each host of a guest's replicas, the definition that was last sent to it. A host is removed when the
+// guest's definition is found to have changed. A stored map is never modified.
+type sentDefinitions map[ft.HostID]sentDefinition
+
+type sentDefinition struct {
+	fingerprint string
+	isDueAgain  bool // isDueAgain is set by ResendDefinition.
+}
+
+// without returns a copy that has no entry for the host.
+func (s sentDefinitions) without(host ft.HostID) sentDefinitions {
+	others := sentDefinitions{}
+	maps.Copy(others, s)
+	delete(others, host)
+	return others
+}
 
 // ResendDefinition makes the next update send the guest's definition even if it has not changed.
 func (d *Driver) ResendDefinition(uuid string) {
-	memoryOf(d.Workers, uuid).sentDefinitions.Forget()
+	memoryOf(d.Workers, uuid).sentDefinitions.Change(func(all *sentDefinitions) {
+		due := sentDefinitions{}
+		for host, sent := range *all {
+			due[host] = sentDefinition{fingerprint: sent.fingerprint, isDueAgain: true}
+		}
+		*all = due
+	})
 	d.Workers.RecordChange(uuid)
 }

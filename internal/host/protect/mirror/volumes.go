@@ -122,19 +122,24 @@ func (r *Replicas) upgradeImages(ctx context.Context, def protect.Definition) {
 
 // needsRestart reports whether a replica's process must be restarted before the guest can migrate into it. That is the case if
 // it runs without some of the guest's devices, has other media than its definition, or has an image that was resized or can be
-// upgraded.
+// upgraded. It refuses if the file server of a medium does not answer, because the restart would hang.
 func (r *Replicas) needsRestart(ctx context.Context, def protect.Definition) (bool, error) {
 	hv := r.Hypervisor
 	uuid := def.Guest().UUID
+	defined, err := protect.MediaIn(ctx, hv, uuid, hv.DomainXML)
+	if err == nil {
+		err = refuseIfStalled(r.checkMedia(ctx, defined))
+	}
+	if err != nil {
+		return true, err
+	}
 	if why, err := hv.RestartReason(ctx, uuid, ft.UseReceive); err != nil || why != "" {
 		return true, err
 	}
 	if resized, err := r.wasResized(ctx, uuid); err != nil || resized {
 		return true, err
 	}
-	loaded, err := protect.MediaIn(ctx, hv, uuid, hv.RunningXML)
-	defined, definedErr := protect.MediaIn(ctx, hv, uuid, hv.DomainXML)
-	if err = errors.Join(err, definedErr); err != nil || !slices.Equal(loaded, defined) {
+	if loaded, err := protect.MediaIn(ctx, hv, uuid, hv.RunningXML); err != nil || !slices.Equal(loaded, defined) {
 		return true, err
 	}
 	return slices.ContainsFunc(def.Guest().Disks, func(spec ft.DiskSpec) bool {
