@@ -33,13 +33,15 @@ func (a simArchive) takePoints(ctx context.Context) {
 	}
 }
 
+// recordPoint records one restore point of a guest, however many of its replicas are in sync.
 func (w *simWorld) recordPoint(g wire.CatalogGuest) {
+	previous := w.NewestPoint(g.UUID).Version
 	for _, c := range w.Copies(g.UUID) {
 		_, inSync := g.Replicas[c.Host]
 		w.qemus.Lock()
 		for image, version := range c.Versions {
 			if inSync && c.Complete && !w.isolated[c.Host] && path.Ext(image) == ".qcow2" {
-				w.points[g.UUID] = simPoint{Point{Exists: true, Version: version, Previous: w.points[g.UUID].Version}, g.Name, time.Now()}
+				w.points[g.UUID] = simPoint{Point{Exists: true, Version: version, Previous: previous}, g.Name, time.Now()}
 			}
 		}
 		w.qemus.Unlock()
