@@ -84,6 +84,7 @@ onwards, paths are relative to ´cluster.data_dir´ unless stated otherwise.
 | Local state of a guest's copy: its generation, images and promises, and whether it is retired | ´copy-UUID.json´ | None. An unreadable file is recreated. |
 | Whether a replica has declared itself outdated, or its promotion has begun | ´fate-UUID.HOST.json´ | None |
 | Replicas that still have to be marked as outdated in the cluster state | ´outdated-replicas.json´ | None |
+| Replicas on which a guest has asked to depend after a disk failure | ´proposed-sole-replicas.json´ | None |
 | Replicas that hold the only copy of their guest's data | ´sole-replicas.json´ | None |
 | Whether an agent has paused a guest | ´lease-UUID´ in the directory of ´api.socket´ | None |
 | How long this host has promised to wait without heartbeats before a takeover | ´tolerance.json´ | None. The file has one number. |

@@ -53,6 +53,8 @@ type replica struct {
 	// isOutdated is true if the replica will never be promoted, or if an operator has accepted that risk. Only then may it be
 	// dropped.
 	isOutdated bool
+	// isSelfOutdated is true if the replica has answered that it has declared itself outdated.
+	isSelfOutdated bool
 }
 
 // update applies the relay's latest report about the replica. polledAt is when the relay was asked for that report.

@@ -64,12 +64,15 @@ type Options struct {
 type Monitor struct {
 	o         Options
 	overrides atomic.Int32 // the number of calls of Override that are under way
+	// storingProposed is held while proposedSole is changed and stored. It is taken before mu.
+	storingProposed sync.Mutex
 
 	mu              sync.Mutex
 	guests          map[string]*guest // by UUID
 	polledAt        time.Time         // when the relay was asked for its newest answer; zero if it has never answered
 	relayDown       bool              // the last call to the relay has failed
 	pendingOutdates pendingOutdates
+	proposedSole    map[string]int // by UUID, the generation of the replica that the ledger may record as sole (see ProposeSole)
 	running         map[taskKey]*task
 	silences        silences
 }
@@ -85,7 +88,10 @@ type guest struct {
 
 // New returns a Monitor that knows no guest yet. It loads the pending outdates of earlier agents.
 func New(o Options) *Monitor {
-	return &Monitor{o: o, guests: map[string]*guest{}, pendingOutdates: readPending(o.Store, o.Log), running: map[taskKey]*task{}}
+	return &Monitor{
+		o: o, guests: map[string]*guest{}, running: map[taskKey]*task{},
+		pendingOutdates: readPending(o.Store, o.Log), proposedSole: readProposedSole(o.Store, o.Log),
+	}
 }
 
 // Run polls the relay and sends the requests that are due, until ctx ends.

@@ -226,12 +226,18 @@ func (m *Monitor) askHostToOutdate(ctx context.Context, id Replica) error {
 	if m.isSole(id) {
 		return relay.ErrSole
 	}
+	if m.isProposedSole(id) {
+		return errProposedSole
+	}
 	if id.Host == "" {
 		return errors.New("the guest was failed over to this host, and only a leader can confirm that the failover is final")
 	}
 	ctx, cancel := clock.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return m.o.OutdateSelf(ctx, id.Host, m.ref(id))
+	if err := m.o.OutdateSelf(ctx, id.Host, m.ref(id)); err != nil {
+		return err
+	}
+	return m.acceptSelfOutdate(id)
 }
 
 // dropWithoutLedger drops a replica that the ledger has not outdated, and queues the request that tells the ledger.

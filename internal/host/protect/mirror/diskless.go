@@ -78,6 +78,9 @@ func (j *Job) relyOnReplica(ctx context.Context, diskFault string) error {
 	if _, err := r.PinReplica(len(g.Replicas) - 1); err != nil {
 		return err
 	}
+	if err := j.driver.ReplicaMonitor.ProposeSole(ctx, uuid, generation); err != nil {
+		return err
+	}
 	answer, err := j.Leader.Ask(ctx, wire.LeaseRequest{Instance: ft.LeaseHolder{Pair: j.Metadata.Name, UUID: uuid, Host: j.Host, Generation: generation, Diskless: true}})
 	switch {
 	case err != nil:

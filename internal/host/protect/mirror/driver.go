@@ -65,6 +65,9 @@ type ReplicaMonitor interface {
 	// Bypassed reports that a guest's writes no longer pass through the relay. All its replicas are outdated, and the guest is
 	// paused until they are.
 	Bypassed(ctx context.Context, uuid, why string)
+	// ProposeSole precedes the request that makes the ledger record a disk failure. From then on only the ledger can outdate the
+	// replica. It fails if the replica is outdated already.
+	ProposeSole(ctx context.Context, uuid string, generation int) error
 	// StoreSole durably records that a replica has the only current data, because the guest's own disk has failed. Such a
 	// replica must never be asked to declare itself outdated.
 	StoreSole(uuid string, generation int) error
