@@ -22,6 +22,7 @@ func (c *statusBuilder) findState() {
 	stop, since := c.assessment.stopOf(c.domain, guest.Host)
 	missingOnLiveHost := !c.domain.isReported() && c.stateOf(guest.Host) == ft.StateAlive
 	stoppedOnPurpose := stop.Intentional() && !stop.Accidental()
+	inReplica := c.assessment.runningReplica()
 	switch {
 	case c.assessment.record.FailoverInProgress() && f.Off:
 		guest.State, guest.Reason = ft.ServiceOff, fmt.Sprintf("it is off, and is being moved from %s to %s", f.From, f.To)
@@ -35,6 +36,8 @@ func (c *statusBuilder) findState() {
 		if c.stateOf(f.From) == ft.StateDead {
 			guest.Cause = f.From
 		}
+	case inReplica.isReported():
+		c.describeRunningReplica(inReplica)
 	// Due means that the guest is about to start with its host.
 	case stoppedOnPurpose && !c.domain.guest.StartDue && !missingOnLiveHost:
 		guest.State = ft.ServiceOff
