@@ -29,7 +29,8 @@ type desiredState struct {
 	stop  ft.Stop // ft.StopNone if the guest should run
 	at    *host
 	since time.Duration
-	known bool // a leader has had the time to record it
+	// knownAt is when a leader had had the time to record it. It is 0 if none has.
+	knownAt time.Duration
 	// mistakable says that the owner has paused the guest so soon after its agent did that libvirt cannot tell the pauses apart.
 	mistakable bool
 }
@@ -140,8 +141,12 @@ func (x *instance) defineByHand() {
 // host.
 func (h *host) recordRequests() {
 	for _, d := range h.domains {
-		if c := d.g.protected; c != nil && c.desiredState.at == h && h.heardSince(c.desiredState.since, knownAfter) {
-			c.desiredState.known = true
+		c := d.g.protected
+		if c == nil || c.desiredState.at != h {
+			continue
+		}
+		if w := &c.desiredState; w.knownAt == 0 && h.heardSince(w.since, knownAfter) {
+			w.knownAt = max(w.since, h.unheard) + knownAfter
 		}
 	}
 }
@@ -177,7 +182,7 @@ func (s *Sim) checkDesiredState(x *instance) {
 		s.excuse(limitSuspendUndone)
 	case f != nil && f.To == x.at.name && f.By != "" && !f.Switch:
 		s.fig.count("(an operator started a guest that its owner had stopped)")
-	case !w.known || f != nil && f.At.Before(vtime.At(w.since+knownAfter)):
+	case w.knownAt == 0 || f != nil && f.At.Before(vtime.At(w.knownAt)):
 		s.excuse(limitStopUnheard)
 	default:
 		s.fail(checkOwner, "%s is started on %s: it was %s on %s %v ago", x.d.g.name, x.at.name, w.stop, w.at.name, s.now-w.since)
