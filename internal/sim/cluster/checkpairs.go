@@ -113,6 +113,13 @@ func (s *Sim) checkServing(g *guest) {
 			return
 		}
 	}
+	if slices.ContainsFunc(all, (*instance).mayServeEarly) {
+		s.excuse(limitEarly)
+		all = slices.DeleteFunc(all, (*instance).mayServeEarly)
+		if len(all) < 2 {
+			return
+		}
+	}
 	record := s.truth.ledger.FailoverRecord(g.protected.pair)
 	may, f := record.Host, record.Failover
 	if record.FailoverInProgress() && !slices.ContainsFunc(all, func(x *instance) bool { return x.at.name == f.To }) {
@@ -134,6 +141,13 @@ func (s *Sim) checkServing(g *guest) {
 			s.excuse(x.whyNotPaused())
 		}
 	}
+}
+
+// mayServeEarly reports whether the owner has started the target of an open failover, and so has skipped the wait for the old host.
+// That is excused only for as long as the wait could have lasted.
+func (x *instance) mayServeEarly() bool {
+	set := x.s.shape.settings.Failover
+	return x.procs.early != nil && x.procs.early == x.qemu() && x.s.now-x.startedAt < max(set.ResetAfter, set.PromoteAfter)
 }
 
 // whyNotPaused returns the documented limit that applies to an instance whose agent could not pause it.

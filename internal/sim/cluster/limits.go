@@ -60,7 +60,7 @@ var (
 	limitResumedInTrim = newLimit("A `virsh resume` during a pause for TRIM",
 		shortcoming, "The replay relies on a pause that a user can end without knowing of the risk.")
 	limitEarly = newLimit("a start without consent on the target of a failover",
-		override, "A user has bypassed the hook that would refuse the start.")
+		override, "A user has bypassed the hook that would refuse the start. It also excuses two instances that serve at once.")
 	limitRedefined = newLimit("a redefinition of the guest, or a revert of its images, on its new host during the failover",
 		shortcoming, "ftagent relies on libvirt's hook, which is not called in time for these commands.")
 )

@@ -27,6 +27,7 @@ type processes struct {
 	left      *qemusim.QEMU // its guest has continued on another host
 	byHand    *qemusim.QEMU // its owner has made it run, and no leader has agreed yet
 	started   *qemusim.QEMU // its owner has started it
+	early     *qemusim.QEMU // its owner has started it on the target of an open failover
 	stale     *qemusim.QEMU // its owner has started it from the images of a failed disk, so it is never needed
 	booted    *qemusim.QEMU // it was started with its host
 	last      *qemusim.QEMU // the last one in which the guest has run here

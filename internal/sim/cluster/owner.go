@@ -119,6 +119,9 @@ func (x *instance) startByHand() {
 	}
 	x.recordStartByHand()
 	x.procs.byHand = x.qemu()
+	if x.isStartedTarget() {
+		x.procs.early = x.qemu()
+	}
 	if isStale {
 		x.procs.stale = x.qemu()
 	}
