@@ -10,9 +10,13 @@ func (x *instance) isOldCopy() bool {
 	return !x.isGuest() || x.qemu() != nil && x.procs.stale == x.qemu()
 }
 
+// isRival reports whether the instance is an old copy, or the target of an abandoned failover that its owner has made run. The guest
+// may not have run anywhere else since that failover.
+func (x *instance) isRival() bool { return x.isOldCopy() || x.ownersDoing() && x.wasGivenUp() }
+
 // mayServeByHand reports whether limitByHand lets the instance serve beside another one.
 func (x *instance) mayServeByHand() bool {
-	if !x.ownersDoing() || !x.isOldCopy() {
+	if !x.ownersDoing() || !x.isRival() {
 		return false
 	}
 	hasHeard := x.rivalSince > 0 && x.at.heardSince(x.rivalSince, knownAfter)
@@ -21,7 +25,7 @@ func (x *instance) mayServeByHand() bool {
 
 // watchOldCopy keeps checking an old copy that serves beside another instance, because its excuse expires without any event.
 func (x *instance) watchOldCopy() {
-	if !x.serves() || !x.isOldCopy() || len(x.s.servers(x.d.g)) < 2 {
+	if !x.serves() || !x.isRival() || len(x.s.servers(x.d.g)) < 2 {
 		x.rivalSince = 0
 		return
 	}
