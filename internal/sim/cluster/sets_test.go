@@ -116,3 +116,12 @@ func (s *Sim) keep(g *guest, what string, at []*host) string {
 	look()
 	return ""
 }
+
+// A host that was listed as a voter twice would count twice towards the majority.
+func TestSetSeedsHaveAHostForEachVoter(t *testing.T) {
+	for seed := uint64(1); seed <= 100; seed++ {
+		if sh := emptySim(Options{Seed: seed, Sets: true}, seed).drawShape(); sh.voters > sh.hosts {
+			t.Errorf("seed %d has %d voters on %d hosts", seed, sh.voters, sh.hosts)
+		}
+	}
+}

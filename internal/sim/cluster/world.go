@@ -103,6 +103,9 @@ func (s *Sim) drawShape() shape {
 		sh.mixed = false
 		sh.storm = setsBegin + sh.storm*2/3
 		sh.racks = 2 + s.rng.IntN(sh.hosts-1)
+		if sh.voters > sh.hosts {
+			sh.voters = 3
+		}
 	}
 	s.drawProtection(&sh)
 	return sh
