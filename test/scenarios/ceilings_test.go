@@ -11,16 +11,15 @@ import (
 	"testing"
 )
 
-// skipRates has, for each common reason, the number of skips that the average random scenario may have. To adjust a rate, play 500
+// skipRates has, for each common reason, the number of skips that the average random scenario may have. To adjust a rate, play hundreds of
 // scenarios and add a quarter to the printed average.
 var skipRates = map[string]float64{
-	"no guest was protected in a calm cluster before the fault":                     1.3,
-	"it names a role that nothing has":                                              1.1,
-	"libvirt has refused it":                                                        0.8,
-	"a role does not exist, or two roles are the same host":                         0.7,
-	"the status suggests nothing":                                                   0.7,
-	"the guest is not on its host, or the manual forbids the command in this state": 0.7,
-	"no replica is resynced":                                                        0.3,
+	"no guest was protected in a calm cluster before the fault":                     0.9,
+	"it names a role that nothing has":                                              0.65,
+	"libvirt has refused it":                                                        0.65,
+	"a role does not exist, or two roles are the same host":                         0.55,
+	"the status suggests nothing":                                                   0.45,
+	"the guest is not on its host, or the manual forbids the command in this state": 0.45,
 }
 
 // rareSkipRate is the rate of every other reason.
