@@ -19,11 +19,18 @@ var hardRuns = Options{Mutants: Mutants{Nothing: true, Mirrored: true}}
 // excuseRecords has the record for each kind of run. To renew one, copy the counts that make sim prints. Raise a count only after
 // reading the traces of the seeds that needed the excuse.
 var excuseRecords = map[Options]excuseRecord{
-	{}: {runs: 300, excused: map[*limit]int{
-		limitByHand:      2,
-		limitWrongClocks: 2,
-		limitUnflushed:   4,
-		limitLabels:      1,
+	{}: {runs: 1000, excused: map[*limit]int{
+		limitDeadAgent:   1,
+		limitCOLOMove:    4,
+		limitByHand:      11,
+		limitWrongClocks: 1,
+		limitNoConsent:   2,
+		limitUnflushed:   5,
+		limitDiskless:    1,
+		limitStopUnheard: 2,
+		limitLabels:      9,
+		limitNoCapacity:  1,
+		limitEarly:       1,
 	}},
 	hardRuns: {runs: 1000, excused: map[*limit]int{
 		limitDeadAgent:      12,
@@ -33,6 +40,7 @@ var excuseRecords = map[Options]excuseRecord{
 		limitChanged:        1,
 		limitChangedReplica: 2,
 		limitUnflushed:      63,
+		limitEarly:          2,
 		limitRedefined:      2,
 		limitDiskless:       17,
 		limitSuspendUndone:  6,
