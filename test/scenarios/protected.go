@@ -21,6 +21,7 @@ func (p *player) checkProtected() {
 			g.noteWanted(guestStatusIn(s, g))
 			p.noteCompleteReplicas(g)
 			g.noteLostEarlierStates(guestStatusIn(s, g))
+			g.noteAnnouncedRemovals(s)
 			if err := cmp.Or(p.checkReplicas(g, guestStatusIn(s, g)), p.checkOffReplicas(g, s), p.checkStatusLoses(g, guestStatusIn(s, g)), p.checkHosts(g, s)); err != nil {
 				return err
 			}

@@ -117,6 +117,16 @@ func (g *guest) noteLostEarlierStates(status ft.GuestStatus) {
 	}
 }
 
+// noteAnnouncedRemovals forgets the stale copies that the status says the leader will remove. The next step may both remove such a
+// copy and begin a new replica on its host, which noteCompleteReplicas would mistake for a resync.
+func (g *guest) noteAnnouncedRemovals(s ft.Status) {
+	for _, c := range s.StaleCopies {
+		if c.UUID == g.uuid && strings.HasPrefix(c.Reason, "the leader will remove it") {
+			delete(g.lastComplete, c.Host)
+		}
+	}
+}
+
 // loseReplicasOn forgets the replicas on a host that has lost its power or its disk. They count again once they are seen complete.
 func (p *player) loseReplicasOn(h ft.HostID) {
 	for _, g := range p.guests {
