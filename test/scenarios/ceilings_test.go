@@ -96,7 +96,7 @@ func (s *skipTally) String() string {
 }
 
 func TestSkipsAboveTheCeilingFail(t *testing.T) {
-	const common, rare = "it names a role that nothing has", "a new reason"
+	const common, rare = "no guest was protected in a calm cluster before the fault", "a new reason"
 	for _, tt := range []struct {
 		scenarios, each int
 		why             string
