@@ -102,11 +102,14 @@ func TestAStartInterruptsTheVerificationOfAGuestThatIsOff(t *testing.T) {
 	withFileStats(t, "abcf", func(_ *testing.T, c *cluster) {
 		c.stopsWithReplica()
 		c.sim.SlowCopies(time.Minute)
+		started := make(chan struct{})
 		time.AfterFunc(5*time.Second, func() {
+			defer close(started)
 			c.sim.SlowCopies(time.Second)
 			c.onA("start web --yes", 0, "")
 		})
 		c.onA("verify web", exit.Failed, "stopped at")
+		<-started
 		c.awaitLine(10*time.Second, "web", "has kept its replica", func(g *ft.GuestStatus) bool {
 			return g.Protection == ft.ProtectionLevelProtected && slices.Equal(c.replicasOfWeb("f"), []int{1})
 		})
