@@ -75,7 +75,7 @@ test: ## run the quick tests of all packages (needs only Go)
 
 check: ## run the checks required before a merge: lint, make test as an unprivileged user, the other short tests and the main lab tests (root)
 	@test/lab/setup
-	@$(call tier,check,MAKE='$(MAKE)' .ci/stages '-j4 unit-scenarios unit-agent unit-virtual lint' quick-as-user '-j2 -O race-concurrent unit' lab-stories)
+	@$(call tier,check,MAKE='$(MAKE)' .ci/stages '-j5 unit-scenarios unit-agent unit-virtual lint' quick-as-user '-j2 -O race-concurrent unit' lab-stories)
 
 # $(call pieces,TIER) runs those pieces of a long test tier that have no saved result yet.
 pieces = GOFLAGS='$(GOFLAGS) -count=1 -vet=off' \

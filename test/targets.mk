@@ -38,7 +38,7 @@ GATE = $(or $(shell $(TIERS) gate),$(error found no tests that are reserved for 
 # $(call TIERED,PACKAGES) lists those of PACKAGES that exclude some tests from make test. Passing -run enables these tests.
 TIERED = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $1 | awk '/ .*ftagent\/internal\/base\/tier/ { print $$1 }'
 
-.PHONY: quick quick-as-user unit unit-agent unit-scenarios unit-virtual unit-long race race-concurrent race-real race-virtual page-test mixed
+.PHONY: quick quick-as-user unit unit-agent unit-agent-a unit-agent-rest unit-scenarios unit-virtual unit-long race race-concurrent race-real race-virtual page-test mixed
 
 # The tests allocate much and keep little, so they collect garbage less often.
 quick quick-as-user unit unit-agent unit-scenarios unit-virtual unit-long race-concurrent race-real race-virtual: export GOGC := 400
@@ -57,9 +57,13 @@ unit:
 	@$(call race-test,-native) -tags libvirt_native ./internal/machine/virt ./cmd/ftagent
 
 # In virtual time, a second CPU would mostly wait for the first, and the agents' files need no disk.
-virtual-test = $(go-test) -exec 'env TMPDIR=/dev/shm' -cpu 1 -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)'
-# The two largest packages have targets of their own, so that neither begins last and then keeps only one CPU busy.
-unit-agent:
+virtual-test = $(go-test) -exec 'env TMPDIR=/dev/shm' -cpu 1 -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)$(OTHER_HALF)'
+# The two largest packages have targets of their own, so that neither begins last and then keeps only one CPU busy. Half of the
+# agent's tests begin with A.
+unit-agent: unit-agent-a unit-agent-rest
+unit-agent-a: OTHER_HALF := |^Test[^A]
+unit-agent-rest: OTHER_HALF := |^TestA
+unit-agent-a unit-agent-rest:
 	@$(virtual-test) ./internal/agent
 
 unit-scenarios:
