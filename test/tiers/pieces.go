@@ -33,11 +33,14 @@ func inGate(t test) bool {
 	if t.dir == virtDir && t.constraint == "libvirt_native" {
 		return true
 	}
-	if labTests(virtDir, "TestLab")(t) { // TestVirtOnRealLibvirt, which has the mark "story", runs these tests
+	if isNested(t) {
 		return true
 	}
 	return isUntagged(t) && !t.hasMark("long")
 }
+
+// isNested reports whether TestVirtOnRealLibvirt, which has the mark "story", runs a test.
+func isNested(t test) bool { return labTests(virtDir, "TestLab")(t) }
 
 func isUntagged(t test) bool { return t.constraint == "" || strings.HasPrefix(t.constraint, "!") }
 

@@ -87,7 +87,7 @@ func countTests(all []test, endings []ending) string {
 	var ran, leftInGate, leftInLongTiers, leftSubtests int
 	for _, t := range all {
 		switch {
-		case hasRun[t.dir+" "+t.name]:
+		case hasRun[t.dir+" "+t.name], isNested(t) && hasRun[labDir+" TestVirtOnRealLibvirt"]:
 			ran++
 		case inGate(t):
 			leftInGate++
