@@ -30,31 +30,7 @@ func withWebAnd(t *testing.T, more string, f func(t *testing.T, c *cluster)) {
 // withWebAs is withWebAnd with a pair of this kind.
 func withWebAs(t *testing.T, kind ft.Mechanism, more string, f func(t *testing.T, c *cluster)) {
 	t.Helper()
-	inBubble(t, func(t *testing.T, c *cluster) {
-		c.policy = oneTry + more
-		web := guest("web", ft.RolePrimary)
-		web.Name, web.UUID, web.Pair = "web", uuidOf("web"), nil
-		c.nodes["f"].Start(web)
-		stop := make(chan struct{})
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			tick := time.NewTicker(20 * time.Millisecond)
-			defer tick.Stop()
-			for {
-				select {
-				case <-stop:
-					return
-				case <-tick.C:
-					if at := c.sim.Serving(uuidOf("web")); len(at) > 1 {
-						t.Errorf("web serves on %v", at)
-						return
-					}
-				}
-			}
-		}()
-		defer func() { close(stop); <-done }()
-		c.up()
+	withUnprotectedWebOn(t, everyone, more, func(t *testing.T, c *cluster) {
 		c.settled("a", 6)
 		c.protect("web", kind, "host-b")
 		c.within(10*time.Second, "web is protected", func() error { return c.protection("a", ft.ProtectionProtected) })

@@ -1,7 +1,6 @@
 package agent_test
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -36,12 +35,25 @@ func withUnprotectedWebOn(t *testing.T, letters, more string, f func(t *testing.
 		web := guest("web", ft.RolePrimary)
 		web.Name, web.UUID, web.Pair = "web", uuidOf("web"), nil
 		c.nodes["f"].Start(web)
-		defer c.always(func() error {
-			if at := c.sim.Serving(web.UUID); len(at) > 1 {
-				return fmt.Errorf("web serves on %v", at)
+		stop := make(chan struct{})
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			tick := time.NewTicker(20 * time.Millisecond)
+			defer tick.Stop()
+			for {
+				select {
+				case <-stop:
+					return
+				case <-tick.C:
+					if at := c.sim.Serving(uuidOf("web")); len(at) > 1 {
+						t.Errorf("web serves on %v", at)
+						return
+					}
+				}
 			}
-			return nil
-		})()
+		}()
+		defer func() { close(stop); <-done }()
 		c.upWith(letters)
 		f(t, c)
 	})
