@@ -78,7 +78,7 @@ var (
 	limitDeleted = newLimit("if you delete it on its host and start it on another",
 		shortcoming, "The leader does not protect the guest again, although the user has not asked to end its protection.")
 	limitUnrecorded = newLimit("a guest that loses ftagent's metadata on all its hosts before a leader has recorded it",
-		shortcoming, "The simulator creates its guests without the ledger entry that ftctl protect writes.")
+		shortcoming, "After the loss of the ledger, the guest's settings exist only in that metadata.")
 )
 
 // These limits excuse a move to an unsuitable host.
