@@ -62,7 +62,7 @@ var actions = map[string]action{
 	operation.ActionTakePoint:  {needsGuests: true, refusedDuring: []string{operation.ActionTakePoint}, atOnce: 8},
 	operation.ActionRestore:    {needsGuests: true, replaces: []string{operation.ActionRestore}, waitsFor: []string{operation.ActionEndRestore}, refusedDuring: movingOr(operation.ActionMaintain, operation.ActionShutdown, operation.ActionUnprotect, operation.ActionResize)},
 	operation.ActionRehearse:   {needsGuests: true, waitsFor: []string{operation.ActionEndRestore}, refusedDuring: []string{operation.ActionRehearse}},
-	operation.ActionEndRestore: {needsGuests: true, replaces: restoring, takesOver: true, expires: true},
+	operation.ActionEndRestore: {needsGuests: true, replaces: restoring, expires: true},
 }
 
 func movingOr(others ...string) []string { return slices.Concat(moving, others) }

@@ -51,7 +51,7 @@ func (w worker) adopt(ctx context.Context) error {
 	switch {
 	case w.isJoint() || first.needsData:
 		w.phase = fetching
-	case first.canBeAborted():
+	case first.canBeAborted() && !w.IsInterrupted():
 		w.phase = stopping
 	default:
 		w.phase = replacing

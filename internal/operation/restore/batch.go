@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -71,9 +72,6 @@ type worker struct {
 func (b *batch) plan(l Leader, s *operation.State, e *operation.Effect) {
 	due := b.due(s)
 	if due == ended {
-		if b.isCutShort { // A cancelled operation never takes this step, which only shows that the goal is not reached.
-			e.Add(operation.Failing(b.members[0].guest, operation.ErrStopped))
-		}
 		return
 	}
 	step, work := b.stepFor(due, s)
@@ -102,7 +100,7 @@ func (b *batch) plan(l Leader, s *operation.State, e *operation.Effect) {
 
 // due returns the phase whose step is next, which a cancellation or a newer request may have changed.
 func (b *batch) due(s *operation.State) phase {
-	isCalledOff := s.IsEnding() || b.checkHeld(s) != nil
+	isCalledOff := b.isCalledOff(s)
 	isBeforeReplacing := b.phase == fetching || b.phase == stopping
 	switch {
 	case isCalledOff && b.phase == protecting:
@@ -164,11 +162,19 @@ func (w worker) endStep(err error) {
 	}
 }
 
-// handOver ends a batch whose unfinished work a newer request has taken over.
+// handOver ends a batch whose unfinished work a newer request has taken over. A rollback then counts as failed, and not as cancelled,
+// because its host may still overwrite the disks.
 func (w worker) handOver() {
 	for _, m := range w.members {
-		if open := m.reportedIn(w.Status); !m.hasResult && open.IsFinishing() {
-			w.report(m, fmt.Sprintf("a newer request has taken over the restore of %s, while %s%s", m.guest.Name, phrase.RestoreStage(open), undoNote(open)))
+		open := m.reportedIn(w.Status)
+		if m.hasResult || !open.IsFinishing() {
+			continue
+		}
+		line := fmt.Sprintf("a newer request has taken over the restore of %s, while %s", m.guest.Name, phrase.RestoreStage(open))
+		if m.Request.New {
+			w.report(m, line)
+		} else {
+			w.err = cmp.Or(w.err, error(exit.New(exit.Failed, line, m.statusCommand())))
 		}
 	}
 	w.end(false)
@@ -220,6 +226,9 @@ func (w worker) explainInterruption() {
 		w.IfInterrupted(fmt.Sprintf("interrupted: %s finishes the restore of %s automatically", host, name), m.statusCommand())
 	}
 }
+
+// isCalledOff reports whether the batch must begin no further work.
+func (b *batch) isCalledOff(s *operation.State) bool { return s.IsEnding() || b.checkHeld(s) != nil }
 
 func (b *batch) isJoint() bool { return b.members[0].isJoint() }
 

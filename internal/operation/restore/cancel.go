@@ -6,12 +6,14 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
 
 // Cancel is the goal of making hosts forget unfinished restores, and delete the data that they have fetched. It replaces the
-// operations that work on these restores.
+// operations that work on these restores. Each of them first aborts its rollback, or follows it to the end if that is too late.
 type Cancel struct {
 	operation.Scope
 	Restores []ft.RestoreProgress `json:"restores"` // the restores as they were shown
@@ -77,15 +79,30 @@ func (g *Cancel) Plan(ctx context.Context, l Leader, s *operation.State) (e oper
 
 // check leaves the leader's refusal for one of several separate restores to the run, which first cancels those before it.
 func (g *Cancel) check(ctx context.Context, l Leader, s *operation.State, open ft.RestoreProgress) error {
-	// The goal would replace the operation that watches the restore, which would then be completed although it is listed as cancelled.
-	if now := restorationOf(open).reportedIn(s.Status); isCommitted(now) && !g.Remove {
-		return beingCompleted(now)
+	if err := g.checkInTime(s.Status, open); err != nil {
+		return err
 	}
 	if len(g.Restores) > 1 && !open.IsJoint() {
 		return nil
 	}
 	_, err := l.Restore(api.DryRun(ctx), g.request(open, s.By))
 	return err
+}
+
+// checkInTime refuses to cancel a restore that its host will complete, or has completed since it was shown.
+func (g *Cancel) checkInTime(s ft.Status, shown ft.RestoreProgress) error {
+	one := restorationOf(shown)
+	switch now := one.reportedIn(s); {
+	case g.Remove:
+	case isCommitted(now):
+		return beingCompleted(now)
+	case now.IsStuck() && now.Mixed && one.guestIn(s).Host == now.Host:
+		return exit.New(exit.Refused, now.Guest+" needs its restore to be completed, because its disks are only partly written", one.statusCommand())
+	case now.Stage == ft.RestoreDone && shown.Stage != ft.RestoreDone:
+		why := fmt.Sprintf("the cancellation came too late, and %s was restored from %s", now.Guest, phrase.RestoreSource(now.Source))
+		return exit.New(exit.Failed, why+undoNote(now), one.statusCommand())
+	}
+	return nil
 }
 
 func (g *Cancel) request(open ft.RestoreProgress, by string) wire.RestoreRequest {
@@ -104,7 +121,11 @@ func (g *Cancel) close(ctx context.Context, l Leader, r *operation.Run, guest op
 		}
 	}
 	if !g.Remove {
+		sayResultsOfReplaced(ctx, l, r, guest)
 		abortShutdown(ctx, l, r, guest, open)
+	}
+	if err := g.checkInTime(r.Status, open); err != nil {
+		return err
 	}
 	if _, err := l.Restore(ctx, g.request(open, r.By)); err != nil {
 		return err
@@ -118,8 +139,17 @@ func (g *Cancel) close(ctx context.Context, l Leader, r *operation.Run, guest op
 	return nil
 }
 
-// abortShutdown aborts the rollback of a guest that is shutting down. A request to close does not wait for the end of that
-// shutdown, so the guest would stay off.
+// sayResultsOfReplaced shows what the operations that the goal has replaced have made of a guest.
+func sayResultsOfReplaced(ctx context.Context, l Leader, r *operation.Run, guest operation.Guest) {
+	for _, o := range operationsOn(ctx, l, guest, operation.ActionRestore) {
+		if !o.Ended.Before(r.At) && len(o.Done) > 0 {
+			r.Say("%s", o.Done[len(o.Done)-1])
+		}
+	}
+}
+
+// abortShutdown aborts a rollback that no operation has been watching, if its guest is shutting down. A request to close does not wait
+// for the end of that shutdown, so the guest would stay off.
 func abortShutdown(ctx context.Context, l Leader, r *operation.Run, guest operation.Guest, open ft.RestoreProgress) {
 	m := &member{Restoration: restorationOf(open), guest: guest}
 	m.before, m.progress = m.guestIn(r.Status), m.reportedIn(r.Status)

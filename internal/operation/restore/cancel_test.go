@@ -2,8 +2,10 @@ package restore_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -39,24 +41,97 @@ func TestTheResultOfACancellationNamesEachClosedRestore(t *testing.T) {
 }
 
 func TestARestoreThatIsCancelledDuringTheShutdownLeavesItsGuestRunning(t *testing.T) {
-	during(t, ft.RestoreStopping, func(t *testing.T, h *hosts, first *operationtest.Operation) {
+	for _, interrupts := range []bool{false, true} {
+		during(t, ft.RestoreStopping, func(t *testing.T, h *hosts, first *operationtest.Operation) {
+			if interrupts {
+				if err := first.Cancel(wire.OperationCancel{Interrupt: true}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			wantEnd(t, operationtest.Submit(t, h.l, cancelAll(h.l)), wire.OperationDone, "was cancelled")
+			wantEnd(t, first, wire.OperationCancelled, "db keeps its old data")
+			wantAborted(t, h)
+		})
+	}
+}
+
+func wantAborted(t *testing.T, h *hosts) {
+	t.Helper()
+	wantWrites(t, h)
+	h.l.Lock()
+	defer h.l.Unlock()
+	if h.l.Count("db runs with its old data") != 1 {
+		t.Errorf("the host has not waited for the shutdown: %v", h.l.Changes)
+	}
+}
+
+// unwatched runs a test when a rollback of db that has no operation has reached a stage.
+func unwatched(t *testing.T, stage ft.RestoreStage, test func(*testing.T, *hosts)) {
+	synctest.Test(t, func(t *testing.T) {
+		l, h := newCluster()
+		l.Lock()
+		r := &record{RestoreProgress: ft.RestoreProgress{Guest: "db", UUID: "db", Host: "host-b"}, guest: l.Guest("db")}
+		h.records["db"] = r
+		h.work(r, stage)
+		l.Report()
+		l.Unlock()
+		test(t, h)
+	})
+}
+
+func TestARollbackWithoutAnOperationCanBeCancelledOnlyBeforeItIsCompleting(t *testing.T) {
+	unwatched(t, ft.RestoreStopping, func(t *testing.T, h *hosts) {
 		wantEnd(t, operationtest.Submit(t, h.l, cancelAll(h.l)), wire.OperationDone, "was cancelled")
-		wantEnd(t, first, wire.OperationCancelled, "")
-		wantWrites(t, h)
-		h.l.Lock()
-		defer h.l.Unlock()
-		if h.l.Count("db runs with its old data") != 1 {
-			t.Errorf("the host has not waited for the shutdown: %v", h.l.Changes)
+		wantAborted(t, h)
+	})
+	unwatched(t, ft.RestoreCompleting, func(t *testing.T, h *hosts) {
+		if _, err := operationtest.TrySubmit(t, h.l, cancelAll(h.l)); !operation.IsRefused(err) {
+			t.Errorf("got %v, want a refusal", err)
 		}
 	})
 }
 
-func TestARestoreThatIsBeingWrittenCannotBeCancelled(t *testing.T) {
-	during(t, ft.RestoreWriting, func(t *testing.T, h *hosts, first *operationtest.Operation) {
+func TestARestoreCannotBeCancelledOnceItIsCompleting(t *testing.T) {
+	for _, stage := range []ft.RestoreStage{ft.RestoreCompleting, ft.RestoreCommitting, ft.RestoreWriting, ft.RestoreStarting} {
+		during(t, stage, func(t *testing.T, h *hosts, first *operationtest.Operation) {
+			if _, err := operationtest.TrySubmit(t, h.l, cancelAll(h.l)); !operation.IsRefused(err) {
+				t.Errorf("%s: got %v, want a refusal", stage, err)
+			}
+			wantEnd(t, first, wire.OperationDone, "undo point")
+		})
+	}
+}
+
+func TestARestoreThatIsPartlyWrittenCannotBeCancelled(t *testing.T) {
+	during(t, ft.RestoreStopping, func(t *testing.T, h *hosts, first *operationtest.Operation) {
+		h.l.Lock()
+		h.failsWrites = true
+		h.l.Unlock()
+		time.Sleep(time.Minute)
 		if _, err := operationtest.TrySubmit(t, h.l, cancelAll(h.l)); !operation.IsRefused(err) {
 			t.Errorf("got %v, want a refusal", err)
 		}
+		h.l.Lock()
+		h.failsWrites = false
+		h.l.Unlock()
 		wantEnd(t, first, wire.OperationDone, "undo point")
+	})
+}
+
+// The status still shows the stage saving when the host begins to write.
+func TestACancellationThatLosesTheRaceWithTheFirstWriteFails(t *testing.T) {
+	during(t, ft.RestoreSaving, func(t *testing.T, h *hosts, first *operationtest.Operation) {
+		h.l.Lock()
+		h.records["db"].stopWork()
+		h.records["db"].UndoPoint = undoPoint
+		h.work(h.records["db"], ft.RestoreWriting)
+		h.l.Unlock()
+		result := operationtest.Submit(t, h.l, cancelAll(h.l)).AwaitEnd()
+		if result.State != wire.OperationFailed || !strings.Contains(result.Error.Text, "too late, and db was restored from restore point 1") {
+			t.Errorf("the cancellation has the result %s", operation.JSON(result))
+		}
+		wantEnd(t, first, wire.OperationDone, "its undo point is restore point 9")
+		wantWrites(t, h, 1)
 	})
 }
 
@@ -71,7 +146,7 @@ func TestAJointRestoreThatIsCancelledDuringTheShutdownLeavesItsGuestsRunning(t *
 		}
 		l.Unlock()
 		wantEnd(t, operationtest.Submit(t, l, cancelAll(l)), wire.OperationDone, "was cancelled")
-		wantEnd(t, first, wire.OperationCancelled, "")
+		wantEnd(t, first, wire.OperationCancelled, "db keeps its old data")
 		l.Lock()
 		defer l.Unlock()
 		if l.Count("app runs with its old data") != 1 || l.Count("db runs with its old data") != 1 {

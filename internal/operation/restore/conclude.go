@@ -11,9 +11,10 @@ import (
 )
 
 // conclude reports the restored members. After a success, it has their hosts forget the restore. After a cancellation or a failure, the
-// hosts keep their records, so that the repeated command only completes the restore.
+// hosts keep their records, so that the repeated command only completes the restore. A rollback that has got here is never listed as
+// cancelled, because it has overwritten the disks.
 func (w worker) conclude(ctx context.Context) error {
-	isComplete := !w.isCutShort && w.checkHeld(&w.State) == nil
+	isComplete := true
 	var result string
 	for _, m := range w.members {
 		if m.progress.Halted {
@@ -37,11 +38,10 @@ func (w worker) conclude(ctx context.Context) error {
 	if isComplete && !w.isOneOfSeveral && result != "" {
 		w.Summarize(result)
 	}
-	if isComplete && w.err == nil && w.Cancel == nil {
+	if isComplete && !w.isCalledOff(&w.State) && w.err == nil {
 		w.markFinished(ctx)
 	}
 	w.sayRestored()
-	w.isCutShort = false
 	w.end(isComplete)
 	return nil
 }

@@ -30,6 +30,8 @@ type hosts struct {
 	refusesAbort bool
 	// afterAbort changes the record of a guest that has got its old state back. It may be nil.
 	afterAbort func(*record)
+	// wantReplicas answers a request for replicas without the lock, unless it is nil.
+	wantReplicas func() error
 	// beforeResponse is called without the lock, after a host has accepted a request. It may be nil.
 	beforeResponse func(wire.RestoreRequest)
 }
@@ -187,11 +189,28 @@ func (h *hosts) complete(r *record) {
 	}
 }
 
+func (h *hosts) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse, error) {
+	h.l.Lock()
+	defer h.l.Unlock()
+	state := ft.ServiceOff
+	if r.Do == wire.PowerStart {
+		state = ft.ServiceRunning
+	}
+	if !api.IsDryRun(ctx) {
+		h.l.Guest(r.Pair).State = state
+		h.l.Change("%s is %s", r.Pair, state)
+	}
+	return wire.PowerResponse{Pair: r.Pair, Changed: true}, nil
+}
+
 func (h *hosts) PreviewRestore(context.Context, wire.RestoreRequest) (wire.RestorePreview, error) {
 	return wire.RestorePreview{NoUndo: h.noUndo}, nil
 }
 
-func (*hosts) WantReplicas(_ context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+func (h *hosts) WantReplicas(_ context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+	if h.wantReplicas != nil {
+		return nil, h.wantReplicas()
+	}
 	return []wire.ReplicaProgress{{ReplicaRequest: ft.ReplicaRequest{ReplicaSpec: r.Specs[0], State: ft.RequestMet}}}, nil
 }
 

@@ -66,11 +66,11 @@ func (g *TakePoint) Plan(ctx context.Context, l Leader, s *operation.State) (e o
 		}
 		e.Add(step)
 	}
-	if g.isCutShort { // A cancelled operation never takes this step, which only shows that the goal is not reached.
-		e.Add(operation.Failing(g.Guests[0], operation.ErrStopped))
+	if g.isCutShort {
+		err = operation.ErrStopped
 	}
 	e.Finish = func(context.Context, *operation.Run) error { return cmp.Or(g.err, g.checkTogether()) }
-	return e, nil
+	return e, err
 }
 
 func (g *TakePoint) findArchives(s *operation.State) ([]string, error) {

@@ -31,10 +31,8 @@ func (w worker) protect(ctx context.Context) error {
 		}
 		err := w.protectRestored(ctx, m)
 		m.isProtected = err == nil
-		switch {
-		case err != nil && w.Cancel != nil && w.Cancel.StopsWork:
-			w.isCutShort = true
-		case !errors.Is(err, operation.ErrStopped):
+		wasToldToStop := w.Cancel != nil && w.Cancel.StopsWork
+		if !wasToldToStop && !errors.Is(err, operation.ErrStopped) {
 			w.err = cmp.Or(w.err, err)
 		}
 	}

@@ -85,8 +85,7 @@ func (w worker) stopAlone(ctx context.Context) error {
 	return w.follow(ctx, m, func() bool { return !m.canBeAborted() })
 }
 
-// canBeAborted reports whether the host of a single guest can give the guest its old state back. The host accepts that until its first
-// write, but it waits for nobody, so the stages completing and committing are the margin for a request on its way.
+// canBeAborted reports whether the host of a single guest can give the guest its old state back. See also isCommitted.
 func (m *member) canBeAborted() bool {
 	// The leader retires the copies of a lost guest at once, and a recovery instance cannot be started again from here.
 	hasOldState := !m.Request.New && m.Lost == nil && m.Request.Source.RecoveryInstance == ""

@@ -100,10 +100,15 @@ func CloseFinished(ctx context.Context, l operation.Archives, r *operation.Run, 
 	}
 }
 
-// isCommitted reports whether a host is writing or starting a guest, and refuses to cancel that or to begin another restore.
+// isCommitted reports whether a host may write a guest's disks before another request reaches it. The host of a single guest waits for
+// nobody, so the stages completing and committing are the margin for a request on its way.
 func isCommitted(open ft.RestoreProgress) bool {
+	first := ft.RestoreCompleting
+	if open.IsJoint() {
+		first = ft.RestoreWriting
+	}
 	acceptsRequests := open.IsStuck() || open.Waiting
-	return open.IsFinishing() && ft.RestoreCommitting.Before(open.Stage) && !acceptsRequests
+	return open.IsFinishing() && !open.Stage.Before(first) && !acceptsRequests
 }
 
 // beingCompleted returns the refusal of a request that conflicts with a committed restore.

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/replicas"
 )
@@ -21,6 +22,7 @@ type Leader interface {
 	operation.Archives
 	operation.Snapshots
 	Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse, error)
+	Operations(ctx context.Context) (wire.OperationList, error)
 }
 
 // Restore is the goal of restoring guests from an archive. Unless they are members of a joint restore, it handles them one at a time,
@@ -99,7 +101,7 @@ func (g *Restore) NeedsAllGuests() bool {
 func (g *Restore) NamedGuest() operation.Guest { return g.Original }
 
 // Plan is the goal's operation.Planner. The effect has the next step of each batch.
-func (g *Restore) Plan(ctx context.Context, l Leader, s *operation.State) (e operation.Effect, _ error) {
+func (g *Restore) Plan(ctx context.Context, l Leader, s *operation.State) (e operation.Effect, err error) {
 	if s.Phase != operation.Running {
 		if err := g.check(ctx, l, s); err != nil {
 			return e, err
@@ -117,10 +119,13 @@ func (g *Restore) Plan(ctx context.Context, l Leader, s *operation.State) (e ope
 		if b.phase == ended && b.err != nil && !g.Several {
 			break
 		}
+		if b.isCutShort {
+			err = operation.ErrStopped
+		}
 		b.plan(l, s, &e)
 	}
 	e.Finish = g.finish
-	return e, nil
+	return e, err
 }
 
 // check returns the error with which the leader or a host would refuse the goal right away.
@@ -199,7 +204,9 @@ func SomeFailed(failed, of int) error {
 	return exit.New(exit.Failed, what, "run the same command again to restore the remaining guests")
 }
 
-// IsRunningRehearsal reports whether an operation is still creating the guests of a rehearsal.
-func IsRunningRehearsal(o wire.OperationStatus) bool {
-	return o.Action == operation.ActionRehearse && o.Ended.IsZero()
+// operationsOn returns the recent operations with an action that concern a guest. It returns none if the leader does not answer.
+func operationsOn(ctx context.Context, l Leader, guest operation.Guest, action string) []wire.OperationStatus {
+	list, _ := l.Operations(ctx) // Only a deposed leader fails, and it can send no further request.
+	all := summary.OperationsOn(list.Operations, &ft.GuestStatus{Name: guest.Name, UUID: guest.UUID})
+	return slices.DeleteFunc(all, func(o wire.OperationStatus) bool { return o.Action != action })
 }

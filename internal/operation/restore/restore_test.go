@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/goals"
 	"ftagent/internal/operation/operationtest"
+	"ftagent/internal/operation/power"
 	"ftagent/internal/operation/restore"
 )
 
@@ -148,7 +149,7 @@ func TestASecondRollbackReallyReplacesOneThatCanBeStopped(t *testing.T) {
 }
 
 func TestASecondRollbackIsRefusedWhileTheFirstFinishes(t *testing.T) {
-	for stage, interrupts := range map[ft.RestoreStage]bool{ft.RestoreCompleting: false, ft.RestoreWriting: false, ft.RestoreStopping: true} {
+	for stage, interrupts := range map[ft.RestoreStage]bool{ft.RestoreCompleting: false, ft.RestoreCommitting: true, ft.RestoreWriting: false} {
 		during(t, stage, func(t *testing.T, h *hosts, first *operationtest.Operation) {
 			if interrupts {
 				if err := first.Cancel(wire.OperationCancel{Interrupt: true}); err != nil {
@@ -171,7 +172,7 @@ func TestARollbackWhoseWritesKeepFailingCanBeReplaced(t *testing.T) {
 		h.l.Unlock()
 		time.Sleep(time.Minute)
 		second := operationtest.Submit(t, h.l, rollback(h.l, 2, "db"))
-		wantEnd(t, first, wire.OperationCancelled, "its disks are being written; its undo point is restore point 9")
+		wantEnd(t, first, wire.OperationFailed, "its disks are being written; the undo point is restore point 9 of db")
 		awaitStage(h.l, ft.RestoreWriting)
 		time.Sleep(time.Minute)
 		h.l.Lock()
@@ -276,6 +277,81 @@ func TestTheResultOfAnAbortedRollbackSaysIfItsGuestIsOffOrMayStop(t *testing.T) 
 				t.Fatal(err)
 			}
 			wantEnd(t, o, wire.OperationCancelled, want)
+		})
+	}
+}
+
+func TestAGuestThatShutsDownAfterTheAbortIsStartedAgain(t *testing.T) {
+	const note = "it may still shut down"
+	for name, tt := range map[string]struct {
+		isStopped, isUnprotected, noStart bool
+		after                             time.Duration
+		want                              string
+	}{
+		"at once":            {want: "db keeps its old data"},
+		"a moment later":     {after: 5 * time.Second, want: "db keeps its old data"},
+		"much later":         {after: time.Minute, want: "db keeps its old data; " + note},
+		"with --no-start":    {noStart: true, want: "db keeps its old data, and remains shut off"},
+		"without protection": {isUnprotected: true, want: "db keeps its old data, but is not running"},
+		"for ftctl stop":     {isStopped: true, after: 5 * time.Second, want: "db keeps its old data, but is not running"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, h := newCluster()
+			db := l.Guest("db")
+			db.IsProtected = !tt.isUnprotected
+			l.Report()
+			h.afterAbort = func(r *record) {
+				r.Notes = []string{note}
+				l.Work(tt.after, func() {
+					db.State = ft.ServiceOff
+					l.Change("db has shut down")
+				})
+			}
+			goal := rollback(l, 1, "db")
+			goal.Restorations[0].Request.StayOff = tt.noStart
+			o := operationtest.Submit(t, l, goal)
+			awaitStage(l, ft.RestoreStopping)
+			if tt.isStopped {
+				time.AfterFunc(3*time.Second, func() {
+					operationtest.Submit(t, l, &power.Power{Scope: operation.Scope{Guests: goal.Guests}, Do: wire.PowerShutdown})
+				})
+			}
+			if err := o.Cancel(wire.OperationCancel{}); err != nil {
+				t.Fatal(err)
+			}
+			got := operationtest.ResultFor(o.AwaitEnd(), "db")
+			l.Lock()
+			defer l.Unlock()
+			if wasStarted := l.Count("db is running") > 0; got != tt.want || wasStarted != (got == "db keeps its old data") {
+				t.Errorf("%s: got %q after %v, want %q", name, got, l.Changes, tt.want)
+			}
+		})
+	}
+}
+
+func TestARollbackThatIsCalledOffWhileItsGuestsGetReplicasIsDone(t *testing.T) {
+	for name, callOff := range map[string]func(*testing.T, *operationtest.Leader, *operationtest.Operation){
+		"by a cancellation": func(_ *testing.T, _ *operationtest.Leader, o *operationtest.Operation) {
+			go o.Cancel(wire.OperationCancel{}) // It returns only after the step.
+		},
+		"by a rollback of one member": func(t *testing.T, l *operationtest.Leader, _ *operationtest.Operation) {
+			operationtest.Submit(t, l, rollback(l, 2, "app"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, h := newCluster()
+				requests := make(chan struct{}, 8)
+				h.wantReplicas = func() error {
+					requests <- struct{}{}
+					time.Sleep(time.Second)
+					return operation.ErrStopped
+				}
+				o := operationtest.Submit(t, l, rollback(l, 1, "app", "db"))
+				<-requests
+				callOff(t, l, o)
+				wantEnd(t, o, wire.OperationDone, "its undo point is restore point 9; it is not protected yet")
+			})
 		})
 	}
 }

@@ -2,8 +2,8 @@ package restore
 
 import (
 	"context"
-	"errors"
 	"slices"
+	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
@@ -11,15 +11,16 @@ import (
 	"ftagent/internal/operation"
 )
 
+// lateShutdownTimeout is how long a guest is watched that has outlasted the shutdown time of its aborted rollback.
+const lateShutdownTimeout = 10 * time.Second
+
 // undo follows a failure or a cancellation. It gives the members their old states back, unless one may have been written, and has the
 // hosts delete the data that they have fetched in vain.
 func (w worker) undo(ctx context.Context) error {
 	first := w.members[0]
 	switch {
 	case w.isJoint():
-		if err := w.abortMembers(ctx); err != nil {
-			return err
-		}
+		w.abortMembers(ctx)
 	case first.isFinishing() && w.err == nil:
 		if isAborted, err := w.abortAlone(ctx, first); !isAborted {
 			w.phase = replacing
@@ -35,12 +36,12 @@ func (w worker) undo(ctx context.Context) error {
 
 // abortAlone stops the rollback of a single guest. If isAborted is false, the host continues, and must be watched to the end.
 func (w worker) abortAlone(ctx context.Context, m *member) (isAborted bool, _ error) {
-	if w.IsInterrupted() || !m.canBeAborted() {
+	if !m.canBeAborted() {
 		return false, nil
 	}
 	finish := m.pending
 	err := w.abort(ctx, m)
-	if err != nil && m.pending.ID == finish.ID && !errors.Is(err, operation.ErrStopped) {
+	if err != nil && m.pending.ID == finish.ID {
 		w.Warn("the rollback continues, because %v", err)
 		return false, nil
 	}
@@ -49,7 +50,7 @@ func (w worker) abortAlone(ctx context.Context, m *member) (isAborted bool, _ er
 
 // abortMembers starts the members of a joint restore with their old states, in their order, unless one may have been written. It warns
 // of those that stay off.
-func (w worker) abortMembers(ctx context.Context) error {
+func (w worker) abortMembers(ctx context.Context) {
 	var leftOff []string
 	for _, m := range slices.Concat(w.startTurns()...) {
 		w.awaitPending(ctx, m)
@@ -61,9 +62,6 @@ func (w worker) abortMembers(ctx context.Context) error {
 				err = w.abort(ctx, m)
 			}
 			open = m.progress
-		}
-		if errors.Is(err, operation.ErrStopped) {
-			return err
 		}
 		if open.Stage == ft.RestoreDone && m.isReportedAs(open) && !open.Halted {
 			m.hasResult = true
@@ -78,7 +76,6 @@ func (w worker) abortMembers(ctx context.Context) error {
 		w.Warn("%s", line)
 		w.Record(operation.Guest{}, line)
 	}
-	return nil
 }
 
 // awaitPending lets a member's host report a request that it has accepted just before a cancellation.
@@ -109,15 +106,21 @@ func (w worker) abort(ctx context.Context, m *member) error {
 	return nil
 }
 
-// stateAfterAbort returns the end of an aborted member's result if the guest is off or may still shut down, and otherwise an empty string.
+// stateAfterAbort returns the end of an aborted member's result if the guest is off or may still shut down, and otherwise an empty
+// string. It starts a guest that shuts down just after its host has stopped waiting for that.
 func (w worker) stateAfterAbort(ctx context.Context, m *member) string {
-	if !m.isJoint() && len(m.progress.Notes) > 0 { // The notes of a member on a host with version 0.8 describe the restored guest.
-		return "; " + m.progress.Notes[0]
-	}
-	if mayHaveRun := m.before.State == ft.ServiceRunning || w.IsResumed; !mayHaveRun {
+	mayShutDown := !m.isJoint() && len(m.progress.Notes) > 0 // The notes of a member on a host with version 0.8 describe the restored guest.
+	mayHaveRun := m.before.State == ft.ServiceRunning || w.IsResumed
+	switch {
+	case mayShutDown:
+		// An error also ends the later waits.
+		if isOff, _ := w.Await(ctx, lateShutdownTimeout, func() bool { return m.guestIn(w.Status).State == ft.ServiceOff }); !isOff {
+			return "; " + m.progress.Notes[0]
+		}
+		w.startAgain(ctx, m)
+	case !mayHaveRun:
 		return ""
 	}
-	// The next wait ends too after an error.
 	isAsExpected, _ := w.Await(ctx, startReportTimeout, func() bool { return isAsRestored(m.guestIn(w.Status), m.Request.StayOff) })
 	switch {
 	case !isAsExpected:
@@ -126,6 +129,20 @@ func (w worker) stateAfterAbort(ctx context.Context, m *member) string {
 		return ", and remains shut off"
 	}
 	return ""
+}
+
+// startAgain starts a guest that has obeyed the shutdown of its aborted rollback, unless an operator wants it off. The leader cannot start
+// a guest without protection.
+func (w worker) startAgain(ctx context.Context, m *member) {
+	pair := m.guestIn(w.Status).Pair
+	isNewer := func(o wire.OperationStatus) bool { return o.Started.After(w.At) }
+	if m.Request.StayOff || pair == "" || slices.ContainsFunc(operationsOn(ctx, w.leader, m.guest, operation.ActionStop), isNewer) {
+		return
+	}
+	w.Say("%s has shut down late, and is started again", m.guest.Name)
+	if _, err := w.leader.Power(ctx, wire.PowerRequest{Pair: pair, Do: wire.PowerStart, By: w.By}); err != nil {
+		w.Warn("%s was not started, because %v", m.guest.Name, err)
+	}
 }
 
 func keepsOldData(m *member) string { return m.guest.Name + " keeps its old data" }

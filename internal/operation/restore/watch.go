@@ -97,10 +97,10 @@ func (w worker) follow(ctx context.Context, m *member, isEnough func() bool) err
 	if !m.isBusy() {
 		return nil
 	}
-	// Ctrl-C leaves a transfer running.
+	// Ctrl-C leaves a transfer running, and the rollback of a single guest. A later request can still stop them.
 	isCalledOff := func() bool {
-		keepsFetching := w.IsInterrupted() && w.phase == fetching
-		return w.kind == operation.Stoppable && w.Cancel != nil && !keepsFetching
+		keepsRunning := w.IsInterrupted() && (w.phase == fetching || !w.isJoint())
+		return w.kind == operation.Stoppable && w.Cancel != nil && !keepsRunning
 	}
 	isStuck := func() bool { return m.progress.Request == m.pending.ID && m.progress.IsStuck() }
 	hasEnough := func() bool { return isEnough != nil && isEnough() }
