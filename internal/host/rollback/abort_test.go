@@ -70,3 +70,14 @@ func TestARestartOfTheAgentDuringTheShutdownLeavesTheGuestRunning(t *testing.T) 
 		w.wantRunning("vda=XYZ")
 	})
 }
+
+func TestALateRequestToCloseSparesANewerRestore(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first, second := w.oneDisk("abc"), w.oneDisk("def")
+		w.rollBack(first)
+		w.mustSend(wire.RestorePrepare, second)
+		wantText(w.t, fmt.Sprint(w.restorer.Submit(w.t.Context(), w.request(wire.RestoreClose, first))), "has another restore")
+		w.mustSend(wire.RestoreFinish, second)
+		w.wantRunning("vda=def")
+	})
+}

@@ -218,7 +218,7 @@ func shouldExecute(current ft.RestoreProgress, request wire.RestoreRequest) (exe
 	case request.Do == wire.RestoreFinish && current.Stage == "":
 		return false, refuse(request, "has no such prepared restore")
 	case request.Do == wire.RestoreFinish && mayBeginAgain && current.Source == request.Source:
-	case request.Do == wire.RestoreFinish && (current.Stage != ft.RestoreReady || current.Source != request.Source):
+	case request.Do == wire.RestoreFinish && (current.Stage != ft.RestoreReady || current.Source != request.Source), closesAnother(current, request):
 		// The text ends with a comma, because refuse appends " on HOST".
 		return false, refuse(request, "has another restore, from "+phrase.RestoreSource(current.Source)+",")
 	case current.IsStuck(), request.Do == wire.RestoreClose && !isCommitted: // These requests are allowed even while the guest is down.
@@ -227,4 +227,10 @@ func shouldExecute(current ft.RestoreProgress, request wire.RestoreRequest) (exe
 		return false, refuse(request, "is being restored from "+phrase.RestoreSource(current.Source))
 	}
 	return true, nil
+}
+
+// closesAnother reports whether a request to close is meant for an earlier restore, which the current one has replaced.
+func closesAnother(current ft.RestoreProgress, request wire.RestoreRequest) bool {
+	bothAreKnown := current.Stage != "" && request.Source != ft.RestoreSource{}
+	return request.Do == wire.RestoreClose && bothAreKnown && current.Source != request.Source
 }
