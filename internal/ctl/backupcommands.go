@@ -62,7 +62,7 @@ func (b backupGoals) propose(ctx context.Context, r *operation.Run, goal operati
 	if err != nil {
 		return backup.Proposal{}, err
 	}
-	return backup.Proposal{Question: p.Question, Submit: func(ctx context.Context) error { return p.client.Do(ctx, goal, p.checked) }}, nil
+	return backup.Proposal{Question: p.Question, Joins: p.checked.Joins, Submit: func(ctx context.Context) error { return p.client.Do(ctx, goal, p.checked) }}, nil
 }
 
 func (b backupGoals) submit(ctx context.Context, goal operation.Goal) error {

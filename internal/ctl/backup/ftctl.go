@@ -63,6 +63,8 @@ type Ftctl struct {
 type Proposal struct {
 	// Question is what the command must ask before it calls Submit.
 	Question string
+	// Joins is true if an equal operation is running, which Submit would only watch.
+	Joins bool
 	// Submit has the leader reach the goal, and shows the progress.
 	Submit func(context.Context) error
 }

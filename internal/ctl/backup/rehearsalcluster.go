@@ -14,11 +14,11 @@ import (
 
 // planRehearsal puts the guests on one host, and connects them to the switch of a new rehearsal. It returns the guests that take part.
 // It refuses if no host has capacity for all of them, if that host could not restore one, or if there is a rehearsal already.
-func (r *clusterRestore) planRehearsal(ctx context.Context, guests []guestRestore) ([]guestRestore, error) {
+func (r *clusterRestore) planRehearsal(ctx context.Context, guests []restoring.Restoration) ([]restoring.Restoration, error) {
 	if earlier := rehearsalIn(r.initialStatus); len(earlier) > 0 {
 		return nil, rehearsalExists(namesOfCopies(earlier))
 	}
-	guests = slices.DeleteFunc(guests, func(g guestRestore) bool {
+	guests = slices.DeleteFunc(guests, func(g restoring.Restoration) bool {
 		isLeftOut := r.all && staysOff(g.Archived, g.Request.Source)
 		if isLeftOut {
 			r.Warn("%s is skipped, because it was stopped individually", g.Archived.Name)
@@ -29,7 +29,7 @@ func (r *clusterRestore) planRehearsal(ctx context.Context, guests []guestRestor
 		return nil, nil
 	}
 	guests = inStartOrder(guests)
-	host, err := restoring.HostForRehearsal(ctx, r.cl, r.initialStatus, r.goalFor(guests).Restorations)
+	host, err := restoring.HostForRehearsal(ctx, r.cl, r.initialStatus, guests)
 	if err != nil {
 		return nil, err
 	}

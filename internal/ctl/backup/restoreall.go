@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
+	restoring "ftagent/internal/operation/restore"
 )
 
 // This file decides which guests "ftctl restore --all" starts, and warns about guests that would conflict on the network. A
@@ -74,7 +75,7 @@ func (r *restoreRun) selectForBoot(requests []restore.Request) (booted []restore
 }
 
 // planStarts marks the guests that --all restores in the cluster without starting them, and warns about duplicate MAC addresses.
-func (r *clusterRestore) planStarts(guests []guestRestore) {
+func (r *clusterRestore) planStarts(guests []restoring.Restoration) {
 	if !r.all {
 		return
 	}
@@ -88,9 +89,9 @@ func (r *clusterRestore) planStarts(guests []guestRestore) {
 
 // macOwners returns those of the archive's guests that the cluster will have after the restore: the restored guests, and those
 // that it already has.
-func (r *clusterRestore) macOwners(restored []guestRestore) (owners []macOwner) {
+func (r *clusterRestore) macOwners(restored []restoring.Restoration) (owners []macOwner) {
 	for _, found := range r.archived {
-		isRestored := slices.ContainsFunc(restored, func(g guestRestore) bool { return g.Archived.UUID == found.UUID })
+		isRestored := slices.ContainsFunc(restored, func(g restoring.Restoration) bool { return g.Archived.UUID == found.UUID })
 		isInCluster := operation.GuestWithUUID(r.initialStatus, found.UUID).UUID != ""
 		if isRestored || isInCluster {
 			owners = append(owners, macOwner{found.Name, found.MACs})

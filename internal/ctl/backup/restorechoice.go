@@ -29,7 +29,7 @@ import (
 // new guest. The status also lists each guest's previous restore, so that repeating an interrupted command continues it.
 
 // chooseRestores returns the guests to restore in the cluster, and with --all in their start order.
-func (r *clusterRestore) chooseRestores(ctx context.Context, args []string) ([]guestRestore, error) {
+func (r *clusterRestore) chooseRestores(ctx context.Context, args []string) ([]restoring.Restoration, error) {
 	if len(args) > 0 {
 		var err error
 		if r.named, err = guestOrZero(r.initialStatus, args[0]); err != nil {
@@ -69,7 +69,7 @@ func (r *clusterRestore) chooseArchive(inCluster ft.GuestStatus) error {
 
 // chooseAll returns the guests that --all restores, in their start order. It warns about and skips each guest whose restore
 // cannot be planned.
-func (r *clusterRestore) chooseAll(ctx context.Context) (all []guestRestore, err error) {
+func (r *clusterRestore) chooseAll(ctx context.Context) (all []restoring.Restoration, err error) {
 	if r.archived, err = r.listArchived(ctx); err != nil {
 		return nil, err
 	}
@@ -94,16 +94,16 @@ func (r *clusterRestore) chooseAll(ctx context.Context) (all []guestRestore, err
 }
 
 // inStartOrder returns some guests in their start order.
-func inStartOrder(guests []guestRestore) (all []guestRestore) {
+func inStartOrder(guests []restoring.Restoration) (all []restoring.Restoration) {
 	orders := ft.StartOrders{}
-	byPair := map[string][]guestRestore{}
+	byPair := map[string][]restoring.Restoration{}
 	for _, g := range guests {
 		orders[g.Archived.Pair] = g.Archived.Start
 		byPair[g.Archived.Pair] = append(byPair[g.Archived.Pair], g)
 	}
 	for _, pair := range slices.Concat(orders.Rounds()...) {
 		// Among guests with the same name, the one with the newest restore point comes first, and gets the name.
-		slices.SortStableFunc(byPair[pair], func(a, b guestRestore) int { return b.takenAt.Compare(a.takenAt) })
+		slices.SortStableFunc(byPair[pair], func(a, b restoring.Restoration) int { return b.TakenAt().Compare(a.TakenAt()) })
 		all = append(all, byPair[pair]...)
 	}
 	return all
@@ -142,8 +142,8 @@ func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster 
 
 // planRestore builds the restore request for one archived guest: its name, UUID, host and source. inCluster is that guest's
 // status, or the zero value if the cluster does not have it.
-func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster ft.GuestStatus) (g guestRestore, err error) {
-	g.Archived = archived
+func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster ft.GuestStatus) (g restoring.Restoration, err error) {
+	g.Archived, g.Points = archived, archived.Points
 	g.Copy = r.makesCopies()
 	g.Request = wire.RestoreRequest{
 		Guest: cmp.Or(inCluster.Name, archived.Name), UUID: archived.UUID, Host: inCluster.Host, Source: ft.RestoreSource{Archive: r.archive, UUID: archived.UUID},
@@ -260,7 +260,7 @@ func (r *clusterRestore) chooseRecoveryInstance(found wire.ArchivedGuest) (strin
 // That is right for a rollback, where the newest restore point holds the very state that the unfinished restore was to replace,
 // and for a copy that is partly fetched. A guest that has been lost or deleted in the meantime needs its newest data instead,
 // unless the unfinished restore has begun to overwrite its disks.
-func (g guestRestore) keepsPointOf(previous ft.RestoreProgress) bool {
+func keepsPointOf(g *restoring.Restoration, previous ft.RestoreProgress) bool {
 	if previous.Source.Point == 0 || previous.Stage == ft.RestoreDone || previous.Source.Archive != g.Request.Source.Archive {
 		return false
 	}
@@ -273,13 +273,13 @@ func (g guestRestore) keepsPointOf(previous ft.RestoreProgress) bool {
 
 // choosePoint selects the restore point for a guest, and stores it in g. previous is the guest's unfinished restore, or the
 // zero value. Unless it makes a copy, it refuses while a recovery instance of the guest is in service on the archive.
-func (r *clusterRestore) choosePoint(g *guestRestore, previous ft.RestoreProgress) (err error) {
+func (r *clusterRestore) choosePoint(g *restoring.Restoration, previous ft.RestoreProgress) (err error) {
 	if i := slices.IndexFunc(g.Archived.RecoveryInstances, ft.RecoveryInstance.Serves); i >= 0 && !g.Copy {
 		return exit.New(exit.Refused, fmt.Sprintf("%s is running as a recovery instance on the archive %s", g.Request.Guest, r.archive), phrase.ReturnCommands(g.Request.Guest, g.Archived.RecoveryInstances[i].Name))
 	}
 	h := restore.HistoryFrom(g.Archived)
 	h.Name = g.Request.Guest
-	continues := r.at == "" && len(r.members) == 0 && g.keepsPointOf(previous)
+	continues := r.at == "" && len(r.members) == 0 && keepsPointOf(g, previous)
 	if continues {
 		h.Points = slices.DeleteFunc(h.Points, func(p store.Point) bool { return p.Number != previous.Source.Point })
 	} else if h.Points, err = r.candidatesOf(h); err != nil {
@@ -298,7 +298,6 @@ func (r *clusterRestore) choosePoint(g *guestRestore, previous ft.RestoreProgres
 		r.Warn("%s gets restore point %d, because this command continues an unfinished restore; for the newest one, use --at %d", h.Name, point.Number, newest)
 	}
 	g.Request.Source.Point = point.Number
-	g.takenAt = point.Taken
 	return nil
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/ui"
@@ -34,12 +33,6 @@ type clusterRestore struct {
 	answer        restoreAnswer
 	archived      []wire.ArchivedGuest // With --all, archived holds every guest of the archive.
 	skipped       skippedGuests
-}
-
-// guestRestore is the planned restore of one guest in the cluster.
-type guestRestore struct {
-	restoring.Restoration
-	takenAt time.Time // takenAt is the time of the chosen restore point.
 }
 
 // inCluster implements "ftctl restore" in the cluster. It chooses the guests, checks each restore with the leader, asks for
@@ -82,12 +75,50 @@ func (r *restoreRun) inCluster(ctx context.Context, args []string) (err error) {
 		return run.nothingToRestore()
 	}
 	run.planStarts(guests)
-	return run.restore(ctx, run.goalFor(guests))
+	return run.restore(ctx, guests)
 }
 
-// restore shows the effect of a goal, asks for confirmation, submits the goal, and prints its result.
-func (r *clusterRestore) restore(ctx context.Context, goal *restoring.Restore) error {
+// propose shows the effect of a goal, and names the running restores that the goal would replace.
+func (r *clusterRestore) propose(ctx context.Context, goal operation.Goal) (Proposal, error) {
 	p, err := r.Propose(ctx, r.run, goal)
+	if err != nil || p.Joins {
+		return p, err
+	}
+	for _, o := range r.running(ctx, operation.ActionRestore) {
+		switch taken := unfinishedIn(o, goal.Claimed().Guests); {
+		case len(taken) == 0:
+		case len(taken) < len(o.Results):
+			r.Say("This command takes %s over from operation %s (%s).", phrase.SomeOf(taken), o.ID, o.Text)
+		default:
+			r.Say("This command replaces operation %s (%s).", o.ID, o.Text)
+		}
+	}
+	return p, nil
+}
+
+// running returns the operations with an action that have not ended.
+func (r *clusterRestore) running(ctx context.Context, action string) []wire.OperationStatus {
+	list, _ := r.cl.Operations(ctx) // Without a leader, the command's own request fails too.
+	return slices.DeleteFunc(list.Operations, func(o wire.OperationStatus) bool { return o.Action != action || !o.Ended.IsZero() })
+}
+
+// unfinishedIn returns the names of those guests on which an operation still works.
+func unfinishedIn(o wire.OperationStatus, guests []operation.Guest) (names []string) {
+	for _, g := range guests {
+		isUnfinished := func(result wire.GuestResult) bool { return result.UUID == g.UUID && result.Text == "" }
+		if o.Guest == g.Name || slices.ContainsFunc(o.Results, isUnfinished) {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// restore shows what the restores would do, asks for confirmation, submits them, and prints the result.
+func (r *clusterRestore) restore(ctx context.Context, guests []restoring.Restoration) error {
+	goal := restoring.Of(r.initialStatus, guests)
+	goal.Several = r.all || r.isolated
+	goal.Original = operation.Guest{UUID: r.named.UUID, Name: r.named.Name}
+	p, err := r.propose(ctx, goal)
 	if err != nil {
 		return err
 	}
@@ -151,7 +182,7 @@ func (r *clusterRestore) confirm(ctx context.Context, question string, goal *res
 // checkRestores checks each restore with a dry run, and returns the guests whose restores the leader would accept. With --all, a
 // refusal excludes only that guest. If all guests are refused, the first refusal is not printed here, because it becomes the
 // command's error.
-func (r *clusterRestore) checkRestores(ctx context.Context, guests []guestRestore) (accepted []guestRestore, err error) {
+func (r *clusterRestore) checkRestores(ctx context.Context, guests []restoring.Restoration) (accepted []restoring.Restoration, err error) {
 	if err := r.checkNewNetworks(guests); err != nil {
 		return nil, err
 	}
@@ -180,7 +211,7 @@ func (r *clusterRestore) checkRestores(ctx context.Context, guests []guestRestor
 }
 
 // demandOfNew returns the memory that those guests which are created will use on each host, as far as their hosts are chosen.
-func demandOfNew(guests []guestRestore) map[ft.HostID]int64 {
+func demandOfNew(guests []restoring.Restoration) map[ft.HostID]int64 {
 	demand := map[ft.HostID]int64{}
 	for _, g := range guests {
 		if g.Request.New {
@@ -191,9 +222,9 @@ func demandOfNew(guests []guestRestore) map[ft.HostID]int64 {
 }
 
 // checkNameIsUnused refuses to create a guest whose name is already given to another guest that this command restores.
-func checkNameIsUnused(g guestRestore, earlier []guestRestore) error {
+func checkNameIsUnused(g restoring.Restoration, earlier []restoring.Restoration) error {
 	name := g.Request.Guest
-	if !g.Request.New || !slices.ContainsFunc(earlier, func(other guestRestore) bool { return other.Request.Guest == name }) {
+	if !g.Request.New || !slices.ContainsFunc(earlier, func(other restoring.Restoration) bool { return other.Request.Guest == name }) {
 		return nil
 	}
 	hint := fmt.Sprintf("to restore a copy: ftctl restore %s --in-place --as %s", text.Shell(g.Request.UUID), text.Shell(name))
@@ -203,7 +234,7 @@ func checkNameIsUnused(g guestRestore, earlier []guestRestore) error {
 // checkRestore checks the restore of one guest with a dry run, and returns the error if it would be refused right away. Without
 // --all, the guest keeps the host that is chosen here. With --all, the host is chosen again when the guest is restored, because
 // the guests before it use up memory.
-func (r *clusterRestore) checkRestore(ctx context.Context, g *guestRestore) (err error) {
+func (r *clusterRestore) checkRestore(ctx context.Context, g *restoring.Restoration) (err error) {
 	request := g.Request
 	request.Host, err = g.Check(ctx, r.cl, &r.run.State)
 	keepsEarlierHost := g.Request.New && g.Request.Host != "" && !r.isolated
@@ -227,18 +258,6 @@ func (r *clusterRestore) checkRestore(ctx context.Context, g *guestRestore) (err
 		r.answer.Restores = append(r.answer.Restores, ft.RestoreProgress{Guest: request.Guest, UUID: request.UUID, Host: request.Host, New: request.New, Source: request.Source})
 	}
 	return err
-}
-
-// goalFor returns the goal of restoring some guests.
-func (r *clusterRestore) goalFor(guests []guestRestore) *restoring.Restore {
-	var all []restoring.Restoration
-	for _, g := range guests {
-		all = append(all, g.Restoration)
-	}
-	goal := restoring.Of(r.initialStatus, all)
-	goal.Several = r.all || r.isolated
-	goal.Original = operation.Guest{UUID: r.named.UUID, Name: r.named.Name}
-	return goal
 }
 
 // printOutcome prints the result. It returns an error if any attempted restore has failed, or if any guest was refused beforehand.
@@ -266,7 +285,7 @@ func (r *clusterRestore) cancelAll(ctx context.Context, args []string) error {
 	}
 	goal := restoring.CancelOf(r.answer.Restores)
 	goal.Force = r.force
-	p, err := r.Propose(ctx, r.run, goal)
+	p, err := r.propose(ctx, goal)
 	if err != nil {
 		return err
 	}

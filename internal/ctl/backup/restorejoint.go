@@ -22,7 +22,7 @@ import (
 // brings them back to one instant.
 
 // chooseNamed returns the restores of the guests that args or --application name, in that order.
-func (r *clusterRestore) chooseNamed(ctx context.Context, args []string) (guests []guestRestore, err error) {
+func (r *clusterRestore) chooseNamed(ctx context.Context, args []string) (guests []restoring.Restoration, err error) {
 	archived, err := r.findNamed(ctx, args)
 	if err != nil {
 		return nil, err
@@ -172,13 +172,13 @@ func (r *clusterRestore) previousOfMember(uuid string) ft.RestoreProgress {
 }
 
 // join makes the guests the members of one restore, which continues an interrupted one with the same restore points.
-func (r *clusterRestore) join(guests []guestRestore) {
+func (r *clusterRestore) join(guests []restoring.Restoration) {
 	var names []string
 	var members []*restoring.Restoration
 	for i := range guests {
 		g := &guests[i]
 		names = append(names, g.Request.Guest)
-		members = append(members, &g.Restoration)
+		members = append(members, g)
 		g.Request.Joint.Members = r.members
 		g.Request.Joint.Shared.At = r.typedTime
 		if previous := r.previousOfMember(g.Request.UUID); previous.New && g.Request.New {

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft/exit"
+	restoring "ftagent/internal/operation/restore"
 )
 
 // A restored guest keeps its MAC addresses, and so may conflict with the original. This file handles --network, which says to
@@ -71,7 +72,7 @@ func (r *restoreRun) leadNowhere(used []definition.Network) bool {
 // keptNetworks returns the network mappings for a guest that is recreated in the cluster: those from --network, plus NAME=keep
 // for each other network of the guest. It lists exactly the networks that the administrator is shown, because a plain "keep"
 // would let a definition from the archive connect to any other network. A copy keeps no network by default.
-func (r *clusterRestore) keptNetworks(g guestRestore) []string {
+func (r *clusterRestore) keptNetworks(g restoring.Restoration) []string {
 	if g.Copy {
 		return nil
 	}
@@ -88,7 +89,7 @@ func (r *clusterRestore) keptNetworks(g guestRestore) []string {
 
 // checkNewNetworks prints the networks to which the recreated guests will be connected, because their names come from the
 // archive. It returns a usage error if --network applies to no interface.
-func (r *clusterRestore) checkNewNetworks(guests []guestRestore) (err error) {
+func (r *clusterRestore) checkNewNetworks(guests []restoring.Restoration) (err error) {
 	var used []definition.Network
 	for _, g := range guests {
 		for _, network := range g.Archived.Networks {

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 	restoring "ftagent/internal/operation/restore"
 )
 
@@ -50,7 +51,7 @@ func (r *clusterRestore) removeFromCluster(ctx context.Context, args []string) e
 	if err != nil {
 		return err
 	}
-	return r.removeCopies(ctx, []string{found.Guest}, func(ctx context.Context) error { return p.Submit(ctx) })
+	return r.removeCopies(ctx, []string{found.Guest}, p.Submit)
 }
 
 // findCopy returns the copy to remove, whose restore may be unfinished. name is the name of the copy, with or without its prefix.
@@ -94,8 +95,7 @@ func (r *clusterRestore) findCopy(name string) (ft.RestoreProgress, error) {
 // removeRehearsal deletes all guests of the cluster's rehearsal. It first cancels an operation that is still creating them, which
 // continues when its ftctl is killed.
 func (r *clusterRestore) removeRehearsal(ctx context.Context) error {
-	list, _ := r.cl.Operations(ctx) // A cluster that is being upgraded lists no operations.
-	creating := slices.DeleteFunc(list.Operations, func(o wire.OperationStatus) bool { return !restoring.IsRunningRehearsal(o) })
+	creating := r.running(ctx, operation.ActionRehearse)
 	names := namesOfCopies(rehearsalIn(r.initialStatus))
 	for _, o := range creating {
 		names = append(names, "operation "+o.ID)

@@ -17,7 +17,7 @@ import (
 // describe says what the restore will do to a guest.
 func (one Restoration) describe(log operation.Log, s ft.Status, canBeUndone bool) {
 	request, name := one.Request, one.Request.Guest
-	source := phrase.RestoreSource(request.Source) + ", taken at " + one.takenAt().Local().Format(time.DateTime)
+	source := phrase.RestoreSource(request.Source) + ", taken at " + one.TakenAt().Local().Format(time.DateTime)
 	if request.Source.RecoveryInstance != "" {
 		source = phrase.RestoreSource(request.Source) + ", which is shut down first"
 	}
@@ -66,18 +66,16 @@ func (one Restoration) describeRollback(s ft.Status, canBeUndone bool) string {
 	return fmt.Sprintf("The guest is shut off on %s, and is started afterwards.%s", host, undo)
 }
 
-// chosenPoint returns the index of the source in the guest's restore points, or -1.
-func (one Restoration) chosenPoint() int {
-	return slices.IndexFunc(one.points, func(p wire.PointSummary) bool { return p.Number == one.Request.Source.Point })
+// chosenPoint returns the restore point that is the source, or the zero value.
+func (one Restoration) chosenPoint() wire.PointSummary {
+	if i := slices.IndexFunc(one.Points, func(p wire.PointSummary) bool { return p.Number == one.Request.Source.Point }); i >= 0 {
+		return one.Points[i]
+	}
+	return wire.PointSummary{}
 }
 
-// takenAt returns the time of the chosen restore point, or zero.
-func (one Restoration) takenAt() time.Time {
-	if i := one.chosenPoint(); i >= 0 {
-		return one.points[i].Taken
-	}
-	return time.Time{}
-}
+// TakenAt returns the time of the chosen restore point, or zero.
+func (one Restoration) TakenAt() time.Time { return one.chosenPoint().Taken }
 
 // describeLeftOff says how to start a guest that stays off.
 func (one Restoration) describeLeftOff(log operation.Log, s ft.Status) {
@@ -99,7 +97,7 @@ func (one Restoration) describeLostWrites(log operation.Log) {
 	if one.Lost == nil || one.continuesEarlier() {
 		return
 	}
-	taken := one.takenAt()
+	taken := one.TakenAt()
 	loses := fmt.Sprintf("all writes since %s (%v ago) are lost", taken.Local().Format(time.DateTime), time.Since(taken).Round(time.Second))
 	if one.Request.Source.RecoveryInstance != "" {
 		loses = "all writes in the cluster since the restore point on which the recovery instance is based are lost"
@@ -115,13 +113,13 @@ func (one Restoration) describeLostWrites(log operation.Log) {
 // a rollback, the host's preview gives that warning.
 func (one Restoration) warnOfEmptyDisks(log operation.Log) {
 	chosen := one.chosenPoint()
-	if !one.Request.New || chosen < 0 {
+	if !one.Request.New {
 		return
 	}
-	for _, disk := range one.points[chosen].Skipped {
+	for _, disk := range chosen.Skipped {
 		warning := fmt.Sprintf("%s: its disk %s will be empty, because skip_disks excluded it from the backup", one.Request.Guest, text.Line(disk))
-		for _, earlier := range slices.Backward(one.points[:chosen]) {
-			if earlier.Damaged == "" && !slices.Contains(earlier.Skipped, disk) {
+		for _, earlier := range slices.Backward(one.Points) {
+			if earlier.Number < chosen.Number && earlier.Damaged == "" && !slices.Contains(earlier.Skipped, disk) {
 				warning += fmt.Sprintf("; restore point %d is the last one that contains the disk", earlier.Number)
 				break
 			}

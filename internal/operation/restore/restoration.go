@@ -36,9 +36,8 @@ type Restoration struct {
 	RepeatCommand string `json:"repeat_command,omitzero"`
 	// WasStopped tells a preview that the guest stays off because it was stopped individually.
 	WasStopped bool `json:"-"`
-
-	// points has the restore points of Archived, which only a preview needs, and which would be too large for the ledger.
-	points []wire.PointSummary
+	// Points has the guest's restore points for a preview. The goal omits those of Archived, which would be too large for the ledger.
+	Points []wire.PointSummary `json:"-"`
 }
 
 // Check returns the host for the restore, and the error with which the leader would refuse it right away.

@@ -52,7 +52,7 @@ type Result struct {
 func Of(s ft.Status, all []Restoration) *Restore {
 	goal := &Restore{}
 	for _, one := range all {
-		one.points, one.Archived.Points = one.Archived.Points, nil
+		one.Archived.Points = nil
 		goal.Restorations = append(goal.Restorations, one)
 		goal.Guests = append(goal.Guests, operation.Guest{UUID: one.Request.UUID, Name: one.Request.Guest, Pair: one.guestIn(s).Pair})
 	}
