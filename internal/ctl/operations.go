@@ -119,7 +119,10 @@ func (a *app) cancelOperation(ctx context.Context, cl Cluster, prefix string, ab
 			return err
 		}
 		response.Note = strings.Join(predicted.Done, "\n")
-		return a.printDryRun(response, "%s", strings.TrimSpace(response.Text+"\n"+response.Note))
+		return a.Print(response, func(p *ui.Page) {
+			p.OperationResponse(response)
+			p.Linef(ui.DryRun)
+		})
 	}
 	if finishes != "" {
 		a.Warn("%s", finishes)
