@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -125,6 +126,40 @@ func TestBrowserCancelsAnOperationOfAnotherUser(t *testing.T) {
 	bob.Visits("?guest=web-b")
 	bob.Sees("#ended li:has(.cancelled)", "protect web-b")
 	bob.Examines("cancelled")
+}
+
+func TestBrowserTellsWhatADrainAndItsCancellationDo(t *testing.T) {
+	o, browser := ownerWithBrowser(t)
+	o.types("protect web-b --to host-d --yes")
+	o.protectedOn("host-b")
+	bob := pagetest.NewPerson(browser, t, o.web(wire.AccessOperator))
+	bob.Begins("Drain host-b")
+	bob.Finds("refused")
+	bob.Sees("#job:not(:has(#yes)) #output", "1 guest would remain (other-b on host-b)")
+	bob.Examines("drain-refused")
+	bob.Closes()
+
+	o.room.sim.SlowCopies(time.Hour)
+	var drain sync.WaitGroup
+	drain.Go(func() { o.run("drain host-d --yes") })
+	var plan string
+	o.await("the plan of the drain", func(s ft.Status) error {
+		if s.Run == nil || s.Run.Outcome != ft.RunRunning {
+			return errors.New("no plan is running")
+		}
+		plan = s.Run.Plan
+		return nil
+	})
+	bob.Begins("Cancel plan " + plan)
+	bob.Sees("#output", "host-d stays closed")
+	bob.Examines("cancel-plan")
+	bob.Closes()
+	bob.Begins("Cancel operation “drain host-d”")
+	bob.Chooses("--abort-running")
+	bob.Sees("#output", "the cancellation reopens host-d")
+	bob.Examines("cancel-drain")
+	bob.Finishes()
+	drain.Wait()
 }
 
 func verifiesByKeyboard(t *testing.T, ann *pagetest.Person) {

@@ -22,16 +22,20 @@ func (v *view) drainOf(h *ft.HostStatus) *drain {
 	if !h.Draining || h.State != ft.StateAlive {
 		return nil
 	}
-	var running, stopped, replicas int
+	var running, stopped, replicas, runningProtected int
 	var unprotected []*ft.GuestStatus
 	for i := range v.S.Guests {
-		switch g := &v.S.Guests[i]; {
+		g := &v.S.Guests[i]
+		if g.Host == h.Name && g.Pair == "" {
+			unprotected = append(unprotected, g)
+		}
+		switch {
 		case g.Host == h.Name && g.State == ft.ServiceOff:
 			stopped++
 		case g.Host == h.Name:
 			running++
-			if g.Pair == "" {
-				unprotected = append(unprotected, g)
+			if g.Pair != "" {
+				runningProtected++
 			}
 		case summary.SetOfGuest(g).On(h.Name):
 			replicas++
@@ -43,7 +47,7 @@ func (v *view) drainOf(h *ft.HostStatus) *drain {
 	d := &drain{Left: strings.Join(counts, ", "), IsMoving: planRuns(&v.S) || slices.ContainsFunc(v.Running, isDraining)}
 	switch {
 	case d.Left == "" || d.IsMoving:
-	case replicas == 0 && len(unprotected) == running && running > 0: // Another drain would leave them there too.
+	case replicas+runningProtected == 0 && len(unprotected) > 0: // Another drain would leave them there too.
 		d.Help.Line = summary.Command("ftctl protect", unprotected[0].Name, summary.MirrorFlag(&v.S))
 	default:
 		d.Help.Line = summary.Command("ftctl drain", string(h.Name), " --primaries")

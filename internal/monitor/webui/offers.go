@@ -159,7 +159,7 @@ func pauseOffers(s *ft.Status) []offer {
 func cancelOffer(s *ft.Status) offer {
 	about := "The plan starts no more moves."
 	if s.Controls != nil && len(s.Controls.Drains) > 0 {
-		about += " A drain that the plan belongs to ends, and its host stays closed until you reopen it."
+		about += " If the plan belongs to a drain, the drain ends too, but its host stays closed until you reopen it."
 	}
 	return offer{
 		Label: "Cancel plan", Title: "Cancel plan " + s.Run.Plan, About: about,
@@ -177,7 +177,10 @@ func (a *actions) operationOffers(o wire.OperationStatus) []offer {
 		return nil
 	}
 	about := "The operation begins no further step. What it has finished is not undone."
-	if o.Action == "drain" {
+	switch o.Action {
+	case "maintain":
+		about = "The maintenance ends, and the hosts that it has closed are reopened. Guests and replicas that have moved stay where they are."
+	case "drain":
 		about = "The drain ends, and the host is reopened, unless it was closed before. Guests and replicas that have moved stay where they are."
 	}
 	return []offer{{
