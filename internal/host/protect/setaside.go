@@ -46,6 +46,7 @@ func (h *Secondaries) SetAside(ctx context.Context, r wire.SecondaryRef, record 
 }
 
 // imagesToSetAside sorts the images of the copy g into those that ftctl discard may delete later, and those that it must keep.
+// An image that no longer exists is in neither list.
 func (h *Secondaries) imagesToSetAside(ctx context.Context, g ft.Guest) (images, kept []string, err error) {
 	own, others, err := h.OwnDisks(ctx, g)
 	if err == nil {
@@ -55,6 +56,9 @@ func (h *Secondaries) imagesToSetAside(ctx context.Context, g ft.Guest) (images,
 		return nil, nil, err
 	}
 	for _, disk := range own {
+		if exists, err := h.Hypervisor.HasImage(ctx, disk.Image); err == nil && !exists { // After an error, the image may exist.
+			continue
+		}
 		switch hasSnapshots, err := h.Hypervisor.MustKeepImage(ctx, g.UUID, disk.Image, disk.Format); {
 		case err != nil:
 			return nil, nil, err
