@@ -85,13 +85,13 @@ func (h *Host) hangOf(ctx context.Context, g ft.Guest) ft.Breakdown {
 }
 
 // stallKind returns the breakdown that a guest has if its QEMU continues not to answer. It returns ft.BreakdownNone if QEMU answers,
-// if the relay, a switchover or the guest's owner explains its silence, or if libvirt does not answer either.
+// if the relay, a switchover's last copy or the guest's owner explains its silence, or if libvirt does not answer either.
 func (h *Host) stallKind(ctx context.Context, g ft.Guest) ft.Breakdown {
 	if health, _ := h.engine.Health(g.UUID); !health.Hangs {
 		return ft.BreakdownNone
 	}
 	pausedByOwner := h.leases.AsReported(g).Stopped != ft.StopNone
-	if pausedByOwner || h.workers.Has(g.UUID, worker.Switchover) {
+	if pausedByOwner || h.mirror.MayBeSendingMemory(clock.Now(ctx), g.UUID) {
 		return ft.BreakdownNone
 	}
 	ctx, cancel := clock.WithTimeout(ctx, protect.QueryTimeout)

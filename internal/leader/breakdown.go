@@ -77,6 +77,12 @@ func terminationEvents(record *pairOwnership, guest *reportedInstance, stop ft.S
 func (c *statusBuilder) describeBreakdown() {
 	guest, domain := &c.guestStatus, c.assessment.primary.guest
 	guest.Reason = domain.Breakdown.Text(guest.Host)
+	record := c.assessment.record
+	isSwitching := record.FailoverInProgress() && record.Failover.Kind() == ft.FailoverSwitchover
+	if domain.Breakdown == ft.BreakdownHang && isSwitching {
+		guest.Recovery, guest.Detail = ft.RecoveryAutomatic, "its switchover is about to be abandoned" // The guest's host refuses the next request.
+		return
+	}
 	obstacle := c.assessment.checkTermination()
 	if obstacle == nil {
 		guest.Recovery, guest.Detail = ft.RecoveryAutomatic, "it is about to be booted from its replica"

@@ -1,6 +1,8 @@
 package mirror
 
 import (
+	"time"
+
 	"ftagent/internal/ft"
 	"ftagent/internal/host/worker"
 )
@@ -25,6 +27,7 @@ type memory struct {
 	resizes             worker.Cell[resizes]                // cleared when a resize may have begun, so that QEMU is queried again
 	serverStopped       worker.Cell[serverStopped]          // cleared when the probe opens a new session, and when a flush fails
 	switchover          worker.Cell[*ft.SwitchoverProgress] // cleared when the memory copy completes or fails
+	lastCopyEndsBy      worker.Cell[time.Time]              // cleared when the outcome of the switchover is known
 	cancelledSwitchover worker.Cell[cancelledSwitchover]    // replaced by the next cancellation
 
 	// State of the guest's activity log.

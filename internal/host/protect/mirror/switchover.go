@@ -29,7 +29,11 @@ func (d *Driver) Switch(ctx context.Context, lease protect.Lease, ref wire.Secon
 	if d.Replicas == nil {
 		return protect.Refuse(ft.RefusedMechanism, "%s cannot host a replica of a guest's disks; check replication.address", d.Host)
 	}
-	return d.Workers.Do(ctx, ref.UUID, worker.Switchover, func(ctx context.Context) error { return d.switchOver(ctx, lease, ref) })
+	err := d.Workers.Do(ctx, ref.UUID, worker.Switchover, func(ctx context.Context) error { return d.switchOver(ctx, lease, ref) })
+	if isDecided(err) {
+		memoryOf(d.Workers, ref.UUID).lastCopyEndsBy.Forget()
+	}
+	return err
 }
 
 // switchOver is Switch for a caller that has exclusive access to the guest.
@@ -41,7 +45,11 @@ func (d *Driver) switchOver(ctx context.Context, lease protect.Lease, ref wire.S
 	if g, err := d.Hypervisor.Guest(ctx, ref.UUID); d.hasStopped(g, err) {
 		return refuseIfPeerReplaced(d.abortStopped(ctx, ref, g))
 	}
-	defer func() { err = d.refuseIfHeld(ctx, ref, d.refuseSwitchIfStalled(ctx, ref.UUID, err)) }()
+	defer func() {
+		err = d.refuseSwitchIfStalled(ctx, ref.UUID, err)
+		err = d.refuseIfHeld(ctx, ref, err)
+		err = d.refuseIfHung(ctx, ref.UUID, err)
+	}()
 	job, err := d.Open(ctx, lease, ref)
 	if err != nil {
 		return err

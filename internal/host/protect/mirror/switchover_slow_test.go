@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/sim/protecttest"
 )
 
@@ -118,4 +119,31 @@ func TestNoCancelAfterADiskHasFailedInASwitchover(t *testing.T) {
 			t.Errorf("got %v, want the guest on x", err)
 		}
 	})
+}
+
+// A busy guest whose disk has failed is allowed any pause, in which its QEMU does not answer. It must not count as hung meanwhile.
+func TestOnlyTheAllowedPauseExplainsASilentQEMU(t *testing.T) {
+	for name, diskFails := range map[string]bool{"an ordinary guest": false, "its disk has failed": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, _ := owned(t, plainGuest)
+				e := w.Engine(t, "p", func(o *mirror.Options) { o.Settings.MigrationLimits.Timeout = 5 * time.Second })
+				q := w.Primary()
+				q.Rest = 10 * time.Minute
+				if diskFails {
+					time.AfterFunc(2*time.Second, func() { failDisks(w) })
+				}
+				explainsSilence := func() bool { return e.MayBeSendingMemory(time.Now().Add(q.Rest), protecttest.GuestUUID) }
+				hasExplained := false
+				q.Before = func(string) { hasExplained = hasExplained || explainsSilence() }
+				err := e.Switch(t.Context(), protecttest.Lease(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1, To: "x"})
+				if hasExplained != diskFails {
+					t.Errorf("a silence of %v was explained: %v, want %v; the result is %v", q.Rest, hasExplained, diskFails, err)
+				}
+				if explainsSilence() {
+					t.Errorf("a silence is still explained after the result %v", err)
+				}
+			})
+		})
+	}
 }

@@ -196,6 +196,24 @@ func refuseIfPeerReplaced(err error) error {
 	return err
 }
 
+// refuseIfHung turns a switchover's error into a refusal if the guest counts as hung. Every further attempt would fail too, and the
+// leader fails no guest over while its switchover is open. The refusal is safe while this instance is the primary, because the target
+// runs the guest only after the handover. If QEMU recovers and completes the migration, the lease enforcer resumes the guest here.
+func (d *Driver) refuseIfHung(ctx context.Context, uuid string, cause error) error {
+	breakdown := d.Workers.Guest(uuid).Breakdown
+	isHung := breakdown == ft.BreakdownHang || breakdown == ft.BreakdownHangInJob
+	if isDecided(cause) || !isHung {
+		return cause
+	}
+	if g, err := d.Hypervisor.Guest(ctx, uuid); err != nil || !isRelayedPrimary(g.Pair) {
+		return cause
+	}
+	return protect.Refuse(ft.RefusedStalled, "%s", breakdown.Text(d.Host))
+}
+
+// isDecided reports whether the result of a switchover settles where the guest runs.
+func isDecided(err error) bool { return err == nil || errors.As(err, new(*ft.Refusal)) }
+
 // undecided joins errors after which it is not settled where the guest runs. It keeps only their text, so that no refusal among
 // them is recognized as one and the leader asks again.
 func undecided(all ...error) error { return errors.New(errors.Join(all...).Error()) }

@@ -34,6 +34,12 @@ func (d *Driver) SwitchProgress(uuid string) *ft.SwitchoverProgress {
 	return memoryOf(d.Workers, uuid).switchover.Get()
 }
 
+// MayBeSendingMemory reports whether a guest's QEMU may be sending the last of its memory, within the pause that the switchover has
+// allowed. QEMU does not answer during that pause, which can last for minutes if the guest's own disk has failed.
+func (d *Driver) MayBeSendingMemory(now time.Time, uuid string) bool {
+	return now.Before(memoryOf(d.Workers, uuid).lastCopyEndsBy.Get())
+}
+
 // mayGiveUp reports whether the memory copy may be aborted, which it may not if the guest's own disk has failed. It queries
 // QEMU as well as the metadata, because nothing records a disk failure during a switchover. If QEMU does not answer, it is
 // sending no memory either, so the copy may be aborted.
@@ -87,6 +93,7 @@ func (s *switchover) copyMemory(ctx context.Context, link protect.Link) error {
 			}
 			pause = switching.AnyPause
 		}
+		memoryOf(s.Workers, s.request.UUID).lastCopyEndsBy.Set(clock.Now(ctx).Add(pause))
 		if pause != allowedPause {
 			allowedPause = pause
 			if err := qmp.IgnoreRefusal(s.primary.QEMU.MigrateSetParameters(ctx, qmp.Parameters{DowntimeLimit: &pause})); err != nil {

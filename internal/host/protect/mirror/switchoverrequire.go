@@ -73,7 +73,7 @@ func (s *switchover) checkRequired(ctx context.Context) error {
 // write may block QEMU's monitor until the switchover ends, so asking again would never succeed. The refusal is safe, because
 // QEMU completes no migration while a write is pending, so the guest cannot have left.
 func (d *Driver) refuseIfHeld(ctx context.Context, ref wire.SecondaryRef, cause error) error {
-	if cause == nil || errors.As(cause, new(*ft.Refusal)) {
+	if isDecided(cause) {
 		return cause
 	}
 	if g, err := d.Hypervisor.Guest(ctx, ref.UUID); err != nil || !isRelayedPrimary(g.Pair) {
