@@ -83,7 +83,7 @@ func (a *Assessment) missingWritesText() string {
 	if a.hasEveryWrite() {
 		return fmt.Sprintf("its replica on %s has every acknowledged write, but has not been compared yet", host)
 	}
-	since := a.missingWritesSince(a.record.OutdatedAt(a.target.generation()))
+	since := a.missingWritesSince(a.record.copyOutdatedAt(*a.target))
 	if since.IsZero() {
 		return fmt.Sprintf("its replica on %s is outdated, and is missing writes since an unknown time", host)
 	}

@@ -145,10 +145,10 @@ func (d *decision) isUsable(record ownership.Guest, s reportedInstance) bool {
 	}
 	// A copy of unknown age from before the current protection may be far older than any restore point. It is usable only if
 	// there is no restore point at all.
-	if s.generation() <= pair.LastKnown.BeganGeneration && pair.OutdatedAt(s.generation()).IsZero() {
+	if s.generation() <= pair.LastKnown.BeganGeneration && pair.copyOutdatedAt(s).IsZero() {
 		return d.newestPoint(record.UUID).Last.IsZero()
 	}
-	return !d.hasNewerPoint(record.UUID, pair.outdatedBy(s.generation()))
+	return !d.hasNewerPoint(record.UUID, pair.outdatedBy(s))
 }
 
 // isKeptAsLastResort reports whether ftctl failover --outdated could still start a guest from a copy, although the guest's
@@ -161,13 +161,13 @@ func (d *decision) isKeptAsLastResort(record ownership.Guest, s reportedInstance
 	return a.pairInView != nil && a.record.UUID == record.UUID && a.isLastResort(s)
 }
 
-// outdatedBy returns the earliest time at which a copy of the given generation is known to have been outdated, or zero. The ledger keeps
+// outdatedBy returns the earliest time at which a copy is known to have been outdated, or zero. The ledger keeps
 // only the last few of these times.
-func (w *pairOwnership) outdatedBy(generation int) time.Time {
-	if at := w.OutdatedAt(generation); !at.IsZero() {
+func (w *pairOwnership) outdatedBy(s reportedInstance) time.Time {
+	if at := w.copyOutdatedAt(s); !at.IsZero() {
 		return at
 	}
-	if len(w.Outdatings) > 0 && w.Outdated(generation) { // the time was dropped, so it is no later than the oldest time that is kept
+	if len(w.Outdatings) > 0 && w.Outdated(s.generation()) { // the time was dropped, so it is no later than the oldest time that is kept
 		return w.Outdatings[0].At
 	}
 	return time.Time{}

@@ -31,7 +31,7 @@ func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.Outdate
 	f.OutdatedGeneration = f.TargetGeneration() // the replica's real generation
 	f.ReplicaGeneration = 0
 	f.Generation = a.nextGeneration()
-	replica := &ft.OutdatedReplica{Host: f.To, Since: a.missingWritesSince(a.record.OutdatedAt(f.OutdatedGeneration))}
+	replica := &ft.OutdatedReplica{Host: f.To, Since: a.missingWritesSince(a.record.copyOutdatedAt(*a.target))}
 	replica.LossDescription = a.dataLossText(replica.Since)
 	replica.LosslessAdvice = a.losslessAdvice()
 	safety := safetyBy(a.checkPrimaryStopped(), a.checkTarget())
@@ -78,7 +78,7 @@ func (a *Assessment) outlasted(x, y reportedInstance) bool {
 		return false
 	}
 	isOldGuest := y.host.Host == f.From && y.state(a.record) == ft.FormerPrimary
-	return isOldGuest && !a.record.OutdatedAt(x.generation()).Before(f.At)
+	return isOldGuest && !a.record.copyOutdatedAt(x).Before(f.At)
 }
 
 // compareOutdatings orders two replicas by when they were outdated. The result is positive if x has newer data, and zero if the
@@ -88,11 +88,32 @@ func (a *Assessment) compareOutdatings(x, y reportedInstance) int {
 	if byNeverOutdated := cmp.Compare(oneIf(!a.record.Outdated(x.generation())), oneIf(!a.record.Outdated(y.generation()))); byNeverOutdated != 0 {
 		return byNeverOutdated
 	}
-	at, other := a.record.OutdatedAt(x.generation()), a.record.OutdatedAt(y.generation())
-	if a.record.Replicas == 0 || at.IsZero() || other.IsZero() { // without a replica set, the generation alone gives the order
+	at, other := a.record.copyOutdatedAt(x), a.record.copyOutdatedAt(y)
+	generationsGiveOrder := a.record.Replicas == 0 && x.generation() != y.generation()
+	if generationsGiveOrder || at.IsZero() || other.IsZero() {
 		return 0
 	}
 	return at.Compare(other)
+}
+
+// copyOutdatedAt returns when a copy stopped being current, or the zero time if that is unknown.
+//
+// The generation of an old primary does not give that time. It belongs to the newest replica, which the guest may have dropped long
+// before it left these disks. An old primary was current for as long as any replica that it lists, and until its failover began.
+func (w *pairOwnership) copyOutdatedAt(s reportedInstance) time.Time {
+	at := w.OutdatedAt(s.generation())
+	gotEveryWrite := s.guest.Pair.WasPrimary() && s.metadata().LocalDiskFailure == ""
+	if !gotEveryWrite || !w.Outdated(s.generation()) {
+		return at
+	}
+	times := []time.Time{at}
+	for _, replica := range s.setMembers() {
+		times = append(times, w.OutdatedAt(replica.Generation))
+	}
+	if f := w.Failover; f != nil && f.From == s.host.Host && f.End() == ft.EndPromoted {
+		times = append(times, f.At)
+	}
+	return slices.MaxFunc(times, time.Time.Compare)
 }
 
 // isLastResort reports whether an operator could start the guest from the disks of an instance with ftctl failover --outdated.
