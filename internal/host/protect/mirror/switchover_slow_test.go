@@ -9,7 +9,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/sim/protecttest"
 )
 
@@ -127,7 +126,8 @@ func TestOnlyTheAllowedPauseExplainsASilentQEMU(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, _ := owned(t, plainGuest)
-				e := w.Engine(t, "p", func(o *mirror.Options) { o.Settings.MigrationLimits.Timeout = 5 * time.Second })
+				e := w.Engine(t, "p")
+				e.Settings.MigrationLimits.Timeout = 5 * time.Second
 				q := w.Primary()
 				q.Rest = 10 * time.Minute
 				if diskFails {
