@@ -54,7 +54,7 @@ func TestADryRunNamesTheRestoreThatItWouldReplace(t *testing.T) {
 		"that is equal":               {guests: []wire.GuestResult{db}, joins: true},
 	} {
 		c := busy{restoreCluster(acceptAll), wire.OperationStatus{ID: "t-1", Action: operation.ActionRestore, Text: "restore", Results: tt.guests}, tt.joins}
-		got := ftctl(t.Context(), c, strings.Fields("restore db --in-place --dry-run --no-undo --socket /any")...)
+		got := ftctl(t.Context(), c, strings.Fields("restore db --in-place --archive far --dry-run --no-undo --socket /any")...)
 		if got.code != 0 || !strings.Contains(got.stdout, tt.want) || strings.Contains(got.stdout, "t-1") != (tt.want != "") {
 			t.Errorf("a restore %s: got %+v, want %q", name, got, tt.want)
 		}

@@ -234,6 +234,36 @@ func TestANewLeaderDoesNotRepeatARollbackThatNoHostReports(t *testing.T) {
 	})
 }
 
+// The operator no longer expects the guest to lose what it has written since.
+func TestANewLeaderDoesNotBeginAnOldRollback(t *testing.T) {
+	during(t, ft.RestoreFetching, func(t *testing.T, h *hosts, o *operationtest.Operation) {
+		h.l.Lock()
+		h.records["db"].stopWork() // The transfer takes long.
+		h.l.Unlock()
+		time.Sleep(time.Hour)
+		o.ChangeLeader()
+		wantEnd(t, o, wire.OperationFailed, "was not resumed")
+		wantWrites(t, h)
+	})
+}
+
+// ftctl has said that the host finishes the rollback.
+func TestANewLeaderLetsAnInterruptedRollbackFinish(t *testing.T) {
+	during(t, ft.RestoreStopping, func(t *testing.T, h *hosts, o *operationtest.Operation) {
+		h.l.Lock()
+		r := h.records["db"]
+		r.stopWork()
+		r.stopWork = h.l.Work(time.Minute, func() { h.work(r, ft.RestoreStopping) }) // The shutdown takes long.
+		h.l.Unlock()
+		if err := o.Cancel(wire.OperationCancel{Interrupt: true}); err != nil {
+			t.Fatal(err)
+		}
+		o.ChangeLeader()
+		wantEnd(t, o, wire.OperationDone, "undo point")
+		wantWrites(t, h, 1)
+	})
+}
+
 func TestSeveralRestoresContinueAfterAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, h := newCluster()
