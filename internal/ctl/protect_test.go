@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -199,6 +200,37 @@ func TestProtectCommand(t *testing.T) {
 			}
 		})
 	})
+}
+
+// outdatedAtFirst is a cluster whose first status does not show the replicas that another operator has just added.
+type outdatedAtFirst struct {
+	*fake
+	hasAnswered *atomic.Bool
+}
+
+func (c outdatedAtFirst) Status(context.Context) (ft.Status, error) {
+	s := c.status
+	if !c.hasAnswered.Swap(true) {
+		s.Pairs = []ft.PairStatus{s.Pairs[0]}
+		s.Pairs[0].Secondaries, s.Pairs[0].Protection = s.Pairs[0].Secondaries[:1], &ft.PairProtection{}
+	}
+	return withGuestList(s), nil
+}
+
+func TestProtectNamesTheDeletionsThatItsCheckHasFound(t *testing.T) {
+	on := func(host ft.HostID) ft.InstanceStatus {
+		return ft.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: host}}
+	}
+	c := protects()
+	c.protecting.Kind, c.protecting.Secondary = ft.MechanismMirror, &ft.Instance{Host: "host-b"}
+	c.status.Pairs = []ft.PairStatus{{
+		Name: "web", Mechanism: ft.MechanismMirror, Protection: &ft.PairProtection{Wanted: 2},
+		Primary: new(on("host-a")), Secondaries: []ft.InstanceStatus{on("host-b"), on("host-c")},
+	}}
+	got := ftctl(t.Context(), outdatedAtFirst{c, new(atomic.Bool)}, "protect", "web", "--replicas", "1", "--dry-run")
+	if want := "this would give web 1 replica, and delete"; !strings.Contains(got.stdout, want) {
+		t.Errorf("got %+v, want %q", got, want)
+	}
 }
 
 // A guest that needs a new QEMU process is migrated first, if its operator allows it.

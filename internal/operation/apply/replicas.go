@@ -22,7 +22,7 @@ const applyTheRest = "run the command again to apply the rest of the file"
 // protection begins only shortly before its first copy.
 func (w *work) replicaStages(ctx context.Context, s *operation.State) (stages []stage, _ error) {
 	steps := w.requestingSteps()
-	batchSize := 1
+	batchSize := max(1, len(steps)) // Only a run needs the real batches.
 	if s.Phase == operation.Running && len(steps) > 1 {
 		snapshot, err := w.leader.Snapshot(ctx)
 		if err != nil {
@@ -82,6 +82,7 @@ func (w *work) requestedEarlier(ctx context.Context, s *operation.State, lines m
 // arranging returns the stage that gives a batch of guests their replicas.
 func (w *work) arranging(batch []*replicas.Guest, lines map[*replicas.Guest]int) stage {
 	return func(_ context.Context, s *operation.State) *operation.Step {
+		pairs := replicas.PairsIn(&s.Status)
 		var guests []*replicas.Guest
 		for _, guest := range batch {
 			switch {
@@ -89,7 +90,7 @@ func (w *work) arranging(batch []*replicas.Guest, lines map[*replicas.Guest]int)
 			case !s.Holds(guest.Ref):
 				guest.HasEnded = true
 				w.leaveAlone(lines[guest], guest.Ref)
-			case !s.IsEnding() || !guest.HasReplicas(&s.Status, replicas.PairsIn(&s.Status).Of(guest.Ref)):
+			case !s.IsEnding() || !guest.HasReplicas(&s.Status, pairs.Of(guest.Ref)):
 				guest.Err = nil
 				guests = append(guests, guest)
 			}
@@ -97,7 +98,7 @@ func (w *work) arranging(batch []*replicas.Guest, lines map[*replicas.Guest]int)
 		if len(guests) == 0 {
 			return nil
 		}
-		return new(replicas.Step(guests, func(ctx context.Context, r *operation.Run) error { return w.arrange(ctx, r, guests, lines) }))
+		return new(replicas.Step(guests, pairs.Of, func(ctx context.Context, r *operation.Run) error { return w.arrange(ctx, r, guests, lines) }))
 	}
 }
 

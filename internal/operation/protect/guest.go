@@ -187,7 +187,8 @@ func (p *guestPlan) refuseShortfall(ctx context.Context) error {
 }
 
 func (p *guestPlan) addReplicas() {
-	p.add(replicas.Step([]*replicas.Guest{p.Guest}, func(ctx context.Context, r *operation.Run) error {
+	pairOf := func(operation.Guest) *ft.PairStatus { return p.pair }
+	p.add(replicas.Step([]*replicas.Guest{p.Guest}, pairOf, func(ctx context.Context, r *operation.Run) error {
 		p.Request, p.Err = p.request, nil
 		err := replicas.ArrangeOne(ctx, p.leader, r, p.Guest, p.goal.Detach)
 		p.HasEnded = err == nil

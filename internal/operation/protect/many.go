@@ -57,8 +57,9 @@ func (g *Many) Plan(ctx context.Context, l Leader, s *operation.State) (e operat
 		e.Finish = g.finish
 		return e, nil
 	}
+	pairs := replicas.PairsIn(&s.Status)
 	for _, guest := range g.Guests {
-		e.Add(replicas.Step([]*replicas.Guest{{Ref: guest, Spec: ft.ReplicaSpec{Count: g.Replicas}}}, nil))
+		e.Add(replicas.Step([]*replicas.Guest{{Ref: guest, Spec: ft.ReplicaSpec{Count: g.Replicas}}}, pairs.Of, nil))
 	}
 	if s.Phase == operation.Previewing {
 		g.preview(ctx, l, s, &e)
@@ -146,7 +147,7 @@ func (g *Many) batchStep(ctx context.Context, l Leader, s *operation.State, batc
 		update(s, g.guestOf[result], result)
 	}
 	replicas.Requested(ctx, l, s, guests...)
-	step := replicas.Step(guests, func(ctx context.Context, r *operation.Run) error {
+	step := replicas.Step(guests, replicas.PairsIn(&s.Status).Of, func(ctx context.Context, r *operation.Run) error {
 		w, err := replicas.Arrange(ctx, l, r, replicas.Batch{Guests: guests, WaitsIfRefused: true})
 		err = cmp.Or(err, w.ErrorIfCancelled("run ftctl protect --all to protect the remaining guests"))
 		for i, result := range batch {

@@ -1,6 +1,7 @@
 package protect_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,10 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
+	"ftagent/internal/operation/client"
 	"ftagent/internal/operation/operationtest"
 	"ftagent/internal/operation/protect"
 )
@@ -248,4 +251,61 @@ func TestATaskWithoutRecordedHarmsIsCompleted(t *testing.T) {
 			t.Errorf("got %s", operation.JSON(result))
 		}
 	})
+}
+
+// setReplicas protects a guest with some replicas, as another operator would.
+func setReplicas(l *operationtest.Leader, g *operationtest.Guest, count int) {
+	l.Lock()
+	defer l.Unlock()
+	g.IsProtected, g.Replicas = count > 0, []ft.HostID{"host-b", "host-c", "host-d"}[:count]
+	l.Report()
+}
+
+func TestOnlyTheConfirmedReplicasAreDeleted(t *testing.T) {
+	goals := map[string]func(operation.Scope) operation.Goal{
+		"one": func(scope operation.Scope) operation.Goal {
+			return &protect.Protect{Scope: scope, Spec: ft.ReplicaSpec{Count: 1}, Repairs: true}
+		},
+		"all": func(scope operation.Scope) operation.Goal {
+			survey := wire.ProtectAll{Guests: []wire.Protectable{{Guest: "web"}}}
+			return &protect.Many{Scope: scope, Survey: survey, Requests: []wire.ProtectRequest{{Guest: "web"}}, Replicas: 1}
+		},
+	}
+	tests := []struct {
+		shown, later, want int
+		wantCause          ft.Cause
+	}{
+		{shown: 0, later: 3, want: 3, wantCause: ft.CauseChanged},
+		{shown: 2, later: 3, want: 3, wantCause: ft.CauseChanged},
+		{shown: 0, later: 1, want: 1},
+		{shown: 3, later: 2, want: 1},
+	}
+	for name, goalFor := range goals {
+		for _, tt := range tests {
+			t.Run(fmt.Sprintf("%s with %d and then %d replicas", name, tt.shown, tt.later), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					web := ordinary("web")
+					l, _, _ := newLeader(web)
+					setReplicas(l, web, tt.shown)
+					l.NewEngine(l)
+					defer l.StartEngine()()
+					c := client.Client{Cluster: l, Timeout: time.Minute, NoteChange: func() {}, Show: func(context.Context, wire.Remark) error { return nil }}
+					ctx := api.As(t.Context(), "ann", wire.AccessAdmin)
+					goal := goalFor(operation.Scope{Guests: []operation.Guest{web.Ref()}})
+					checked, err := c.Check(ctx, goal)
+					if err != nil {
+						t.Fatal(err)
+					}
+					setReplicas(l, web, tt.later)
+					err = c.Do(ctx, goal, checked)
+					time.Sleep(time.Minute)
+					l.Lock()
+					defer l.Unlock()
+					if len(web.Replicas) != tt.want || ft.CauseOf(err) != tt.wantCause || err != nil && tt.wantCause == "" {
+						t.Errorf("web has replicas on %v, and the error is %v; want %d replicas and the cause %q", web.Replicas, err, tt.want, tt.wantCause)
+					}
+				})
+			})
+		}
+	}
 }

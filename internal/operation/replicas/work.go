@@ -143,14 +143,15 @@ func areRequested(guests []*Guest) bool {
 	return !slices.ContainsFunc(guests, func(g *Guest) bool { return !g.isRequested })
 }
 
-// Step returns the step that gives some guests their replicas. do calls Arrange or ArrangeOne.
-func Step(guests []*Guest, do func(context.Context, *operation.Run) error) operation.Step {
+// Step returns the step that gives some guests their replicas. pairOf returns a guest's pair as it is now, or nil. do calls Arrange or
+// ArrangeOne.
+func Step(guests []*Guest, pairOf func(operation.Guest) *ft.PairStatus, do func(context.Context, *operation.Run) error) operation.Step {
 	step := operation.Step{Do: do}
 	for _, g := range guests {
 		step.Guests = append(step.Guests, g.Ref)
-		// These depend only on the request, because the leader decides later what it has to delete or restart.
-		if g.Spec.Count > 0 && g.Ref.Pair != "" {
-			step.Harms = append(step.Harms, fmt.Sprintf("delete all but %s of %s", phrase.Count(g.Spec.Count, "replica"), g.Ref.Name))
+		// Each deleted replica is a harm of its own, so that a confirmation does not cover those that another request has added since.
+		for n := summary.SetOf(pairOf(g.Ref)).Wanted; g.Spec.Count > 0 && n > g.Spec.Count; n-- {
+			step.Harms = append(step.Harms, fmt.Sprintf("delete one of the %d replicas of %s", n, g.Ref.Name))
 		}
 		if g.Spec.Restart {
 			step.Harms = append(step.Harms, "restart "+g.Ref.Name)
