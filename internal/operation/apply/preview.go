@@ -34,10 +34,8 @@ type Preview struct {
 
 // preview completes the goal's Preview. It returns an error if the leader would refuse one of the lines.
 func (w *work) preview(ctx context.Context, s *operation.State) error {
-	if w.protectsNewGuests() {
-		if err := replicas.MayStart(ctx, w.leader, s.Status, ""); err != nil {
-			return err
-		}
+	if err := operation.ErrorIfPaused(operation.PauseOf(s.Status)); err != nil && w.protectsNewGuests() {
+		return err
 	}
 	guestNotes, err := w.check(ctx, s)
 	if err != nil {

@@ -133,7 +133,7 @@ func (p *guestPlan) addProtection(ctx context.Context) error {
 	case p.isPreview():
 		p.previewReplicas(ctx, checked)
 	case !p.isRunning():
-		err = p.admit(ctx, checked)
+		err = p.admit(ctx)
 	}
 	if err == nil {
 		p.addReplicas()
@@ -153,7 +153,7 @@ func (p *guestPlan) check(ctx context.Context) (_ wire.Protecting, hasReplicas b
 }
 
 // admit sends the requests for the guest's replicas as dry runs. Every preview is followed or preceded by an admission.
-func (p *guestPlan) admit(ctx context.Context, checked wire.Protecting) error {
+func (p *guestPlan) admit(ctx context.Context) error {
 	_, err := p.leader.Protect(api.DryRun(ctx), p.request)
 	namesReplicas := p.Spec.Count > 0 || p.Spec.Host != ""
 	if err == nil && p.pair != nil && namesReplicas {
@@ -164,13 +164,10 @@ func (p *guestPlan) admit(ctx context.Context, checked wire.Protecting) error {
 	if operation.IsPermanent(err) && ft.CauseOf(err) != ft.CauseNoPair {
 		return err
 	}
-	if p.goal.Repairs {
-		return replicas.MayStart(ctx, p.leader, p.state.Status, checked.Pair)
-	}
 	if err := p.refuseShortfall(ctx); err != nil {
 		return err
 	}
-	return operation.ErrorIfPaused(operation.PauseOf(p.state.Status)) // Nobody is waiting, so the request may wait for another plan.
+	return operation.ErrorIfPaused(operation.PauseOf(p.state.Status))
 }
 
 // refuseShortfall refuses a program's request for more replicas than the hosts can take, which would fail after it has changed the guest.

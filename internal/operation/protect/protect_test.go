@@ -309,3 +309,19 @@ func TestOnlyTheConfirmedReplicasAreDeleted(t *testing.T) {
 		}
 	}
 }
+
+func TestAGuestIsProtectedDuringTheMoveOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _, scope := newLeader(ordinary("web"), operationtest.Protected("db", "host-a", "host-b"))
+		l.Lock()
+		l.Execute(l.Store(ft.Move{Pair: "db", From: "host-b", To: "host-c"}))
+		l.Unlock()
+		scope.Guests = scope.Guests[:1]
+		result := operationtest.Submit(t, l, &protect.Protect{Scope: scope, Repairs: true}).AwaitEnd()
+		l.Lock()
+		defer l.Unlock()
+		if result.State != wire.OperationDone || len(l.Guest("web").Replicas) != 1 {
+			t.Errorf("the result is %s after %v", operation.JSON(result), l.Changes)
+		}
+	})
+}

@@ -124,7 +124,7 @@ func (p *guestPlan) addMigration(ctx context.Context, checked wire.Protecting) e
 	if p.isRunning() {
 		return nil
 	}
-	if err := replicas.MayStart(ctx, p.leader, p.state.Status, checked.Pair); err != nil || !p.isPreview() {
+	if err := operation.ErrorIfPaused(operation.PauseOf(p.state.Status)); err != nil || !p.isPreview() {
 		return err
 	}
 	plan, err := plans.Propose(ctx, p.leader, p.state, wire.PlanRequest{Migrate: &spec})

@@ -61,18 +61,6 @@ func DescribeProtected(log operation.Log, s ft.Status, request wire.ProtectReque
 	return line
 }
 
-// MayStart returns an error if no plan for a pair could start now. A new pair would then have no replica until its plan runs.
-func MayStart(ctx context.Context, l Leader, s ft.Status, pair string) error {
-	// If the pair already exists, the running plan may be the leader's plan for it.
-	if plan := operation.RunningPlan(s); plan != "" && operation.PairOf(s, pair) == nil {
-		// If the leader is restoring replicas, it adds this guest to the ones that it is working on. After an error, the plan has ended.
-		if v, err := l.Run(ctx, plan); err == nil && !v.Run.Replenishes() {
-			return exit.New(exit.Refused, fmt.Sprintf("nothing was changed: plan %s is running", plan), "to watch it: ftctl plan show --follow; to cancel it: ftctl cancel")
-		}
-	}
-	return operation.ErrorIfPaused(operation.PauseOf(s))
-}
-
 // NeedsNewProcess returns the error for a guest that needs a new QEMU process, with a hint on how to get one.
 func NeedsNewProcess(guest string, resp wire.Protecting) error {
 	hint := fmt.Sprintf("ftctl protect %s --restart shuts it down and starts it", text.Shell(guest))
@@ -102,6 +90,9 @@ func FollowMigration(ctx context.Context, l Leader, r *operation.Run, plan strin
 	}
 	for i, m := range v.Run.Moves {
 		move := v.Run.Plan.Moves[i]
+		if move.Auto { // The leader has added the copy of another guest to the plan.
+			continue
+		}
 		if m.Phase != ft.MoveDone {
 			why := cmp.Or(m.Detail, m.Code, v.Run.Outcome.String())
 			what := fmt.Sprintf("%s was not migrated to %s: %s; it is on %s and unprotected", move.Domain, move.To, why, currentHost)
