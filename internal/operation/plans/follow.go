@@ -21,7 +21,6 @@ type follower struct {
 	run *operation.Run
 	// wait is Run.AwaitWork for the operation's own plan, and Run.Await for another one.
 	wait func(ctx context.Context, limit time.Duration, holds func() bool) (bool, error)
-	log  operation.Log
 	// part, if not nil, returns the part of a run that matters.
 	part func(ft.Run) ft.Run
 	// each, if not nil, gets each new state of a run.
@@ -35,7 +34,7 @@ func Follow(ctx context.Context, l Leader, r *operation.Run, plan string) (wire.
 
 // FollowPart is like Follow for the part of the run that part returns. It ends when that part is no longer running.
 func FollowPart(ctx context.Context, l Leader, r *operation.Run, plan string, part func(ft.Run) ft.Run) (wire.RunView, error) {
-	return follower{Leader: l, run: r, wait: r.AwaitWork, log: r.Log, part: part}.follow(ctx, plan)
+	return follower{Leader: l, run: r, wait: r.AwaitWork, part: part}.follow(ctx, plan)
 }
 
 // AwaitEnd waits for the end of a plan that is not the operation's own, and shows nothing.
@@ -55,19 +54,13 @@ func Watch(ctx context.Context, l Leader, r *operation.Run, plan string) error {
 
 // WatchEach is like Watch, and passes each new state of a run to each.
 func WatchEach(ctx context.Context, l Leader, r *operation.Run, plan string, each func(ft.Run)) error {
-	return follower{Leader: l, run: r, wait: r.AwaitWork, log: r.Log, each: each}.watch(ctx, plan)
+	return follower{Leader: l, run: r, wait: r.AwaitWork, each: each}.watch(ctx, plan)
 }
 
 // Conclude is the part of Watch that follows the end of a run. It returns the ID of the plan with which the leader continues the run.
 // If there is none, it reports the result.
 func Conclude(ctx context.Context, l Leader, r *operation.Run, ended wire.RunView) (next string, _ error) {
-	return follower{Leader: l, run: r, wait: r.AwaitWork, log: r.Log}.conclude(ctx, ended)
-}
-
-// SayItContinues sets the message for Ctrl-C while a plan is being followed.
-func SayItContinues(r *operation.Run, plan string) {
-	e := StoppedWatching(plan)
-	r.IfInterrupted(e.Text, e.Hint)
+	return follower{Leader: l, run: r, wait: r.AwaitWork}.conclude(ctx, ended)
 }
 
 // StoppedWatching returns the error for Ctrl-C while a plan is being followed.
@@ -76,8 +69,9 @@ func StoppedWatching(plan string) *exit.Error {
 }
 
 func (f follower) follow(ctx context.Context, plan string) (last wire.RunView, err error) {
-	SayItContinues(f.run, plan)
-	defer f.log.ShowProgress(nil)
+	stopped := StoppedWatching(plan)
+	f.run.IfInterrupted(stopped.Text, stopped.Hint)
+	defer f.run.ShowProgress(nil)
 	_, waitErr := f.wait(ctx, operation.NoLimit, func() bool {
 		var view wire.RunView
 		if view, err = f.read(ctx, plan, last); err != nil {
@@ -85,7 +79,7 @@ func (f follower) follow(ctx context.Context, plan string) (last wire.RunView, e
 		}
 		if !reflect.DeepEqual(view, last) {
 			last = view
-			f.log.ShowProgress(&view)
+			f.run.ShowProgress(&view)
 			if f.each != nil {
 				f.each(view.Run)
 			}
@@ -133,10 +127,10 @@ func (f follower) watch(ctx context.Context, plan string) error {
 func (f follower) conclude(ctx context.Context, v wire.RunView) (nextPlan string, _ error) {
 	next, retriesUntil := f.continuation(ctx, v.Run)
 	if next != nil {
-		f.log.Say("%s; plan %s continues with the rest: %s", Tally(v.Run), next.Plan.ID, phrase.Count(len(next.Plan.Moves), "move"))
+		f.run.Say("%s; plan %s continues with the rest: %s", Tally(v.Run), next.Plan.ID, phrase.Count(len(next.Plan.Moves), "move"))
 		return next.Plan.ID, nil
 	}
-	Report(ctx, f.Leader, f.log, v)
+	Report(ctx, f.Leader, f.run.Log, v)
 	return "", runError(v.Run, retriesUntil)
 }
 
@@ -169,7 +163,7 @@ func (f follower) continuation(ctx context.Context, run ft.Run) (next *ft.Run, r
 	if held, err := f.wait(ctx, replanTimeout, hasBegun); held || err != nil || retriesUntil.IsZero() {
 		return next, retriesUntil
 	}
-	f.log.Say("%s; waiting for the leader to plan the remaining moves", Tally(run))
+	f.run.Say("%s; waiting for the leader to plan the remaining moves", Tally(run))
 	_, _ = f.wait(ctx, replanRetryTimeout, func() bool { return hasBegun() || retriesUntil.IsZero() })
 	return next, retriesUntil
 }
@@ -185,7 +179,7 @@ func PartOf(run ft.Run, indexes ...int) ft.Run {
 	if len(own.Moves) > 0 && !slices.ContainsFunc(own.Moves, func(m ft.MoveRun) bool { return run.Cancelled(m.Move) }) {
 		own.Cancel = nil
 	}
-	switch n := CountByPhase(own); {
+	switch n := countByPhase(own); {
 	case len(own.Moves) == len(run.Moves): // The run has no other moves.
 		return run
 	case n[ft.MoveWaiting]+n[ft.MoveIntent] > 0: // Some moves have not ended, so keep the run's outcome.

@@ -3,6 +3,7 @@
 package plans
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -42,30 +43,31 @@ func Start(ctx context.Context, l Leader, r *operation.Run, plan string) error {
 	if err != nil && operation.IsTransient(err) {
 		return exit.New(exit.Unavailable, fmt.Sprintf("plan %s may have started: %v", plan, err), "check with ftctl plan show")
 	}
-	if ft.CauseOf(err) != ft.CauseInPlan {
+	other := blockingRepairs(ctx, l, err)
+	if other == "" || operation.PauseOf(r.Status) != nil {
 		return err
 	}
-	other, runErr := l.Run(ctx, operation.CurrentRun)
-	if runErr != nil || !other.Run.Replenishes() || operation.PauseOf(r.Status) != nil {
-		return err
-	}
-	r.Say("waiting for plan %s, in which the leader is restoring protection; run ftctl cancel to stop it", other.Run.Plan.ID)
-	if err := AwaitEnd(ctx, l, r, other.Run.Plan.ID); err != nil {
-		return err
-	}
-	return operation.Again(err, operation.NoLimit)
+	r.Say("waiting for plan %s, in which the leader is restoring protection; run ftctl cancel to stop it", other)
+	return cmp.Or(AwaitEnd(ctx, l, r, other), operation.Again(err, operation.NoLimit))
 }
 
 // CheckStart returns the error with which Start would be refused now.
 func CheckStart(ctx context.Context, l Leader, plan string) error {
-	err := l.Apply(api.DryRun(ctx), plan, wire.ApplyRequest{})
-	if ft.CauseOf(err) != ft.CauseInPlan {
+	if err := l.Apply(api.DryRun(ctx), plan, wire.ApplyRequest{}); blockingRepairs(ctx, l, err) == "" {
 		return err
 	}
-	if other, runErr := l.Run(ctx, operation.CurrentRun); runErr == nil && other.Run.Replenishes() {
-		return nil
+	return nil
+}
+
+// blockingRepairs returns the ID of the plan in which the leader is restoring replicas, if that plan is the cause of a refusal.
+func blockingRepairs(ctx context.Context, l Leader, refusal error) string {
+	if ft.CauseOf(refusal) != ft.CauseInPlan {
+		return ""
 	}
-	return err
+	if other, err := l.Run(ctx, operation.CurrentRun); err == nil && other.Run.Replenishes() {
+		return other.Run.Plan.ID
+	}
+	return ""
 }
 
 // Retry has a step repeated if the leader has refused it for a reason that ends without help. If the running plan is that reason, for
@@ -78,7 +80,7 @@ func Retry(ctx context.Context, l Leader, r *operation.Run, err error) error {
 		return operation.Again(err, operation.SettleTimeout)
 	case ft.CauseOf(err) == ft.CauseInPlan && r.Refresh(ctx) == nil:
 		if id := operation.RunningPlan(r.Status); id != "" && operation.PauseOf(r.Status) == nil {
-			_ = follower{Leader: l, run: r, wait: r.Await, log: r.Log}.watch(ctx, id) // The next attempt shows whether the plan still blocks the step.
+			_ = follower{Leader: l, run: r, wait: r.Await}.watch(ctx, id) // The next attempt shows whether the plan still blocks the step.
 		}
 	}
 	// The leader needs one or two reports from a host whose guest or replica has just changed.

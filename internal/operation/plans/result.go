@@ -20,7 +20,7 @@ const UnprotectedSuffix = " is no longer protected; it keeps running"
 
 // Report shows the summary of a run that has ended.
 func Report(ctx context.Context, l Leader, log operation.Log, v wire.RunView) {
-	if m := v.Run.Plan.Moves; len(m) == 1 && m[0].Kind == ft.KindUnprotect && CountByPhase(v.Run)[ft.MoveDone] == 1 {
+	if m := v.Run.Plan.Moves; len(m) == 1 && m[0].Kind == ft.KindUnprotect && countByPhase(v.Run)[ft.MoveDone] == 1 {
 		log.ShowResult(v, m[0].Domain+UnprotectedSuffix)
 		return
 	}
@@ -37,8 +37,8 @@ func Report(ctx context.Context, l Leader, log operation.Log, v wire.RunView) {
 	log.ShowResult(v, "")
 }
 
-// CountByPhase counts the moves of a run by their phase.
-func CountByPhase(run ft.Run) map[ft.MovePhase]int {
+// countByPhase counts the moves of a run by their phase.
+func countByPhase(run ft.Run) map[ft.MovePhase]int {
 	n := map[ft.MovePhase]int{}
 	for _, m := range run.Moves {
 		n[m.Phase]++
@@ -49,7 +49,7 @@ func CountByPhase(run ft.Run) map[ft.MovePhase]int {
 // Tally returns a summary such as "4 moves done, 0 failed". It adds the numbers of skipped and unfinished moves if there are
 // any.
 func Tally(run ft.Run) string {
-	n := CountByPhase(run)
+	n := countByPhase(run)
 	s := fmt.Sprintf("%s done, %d failed", phrase.Count(n[ft.MoveDone], "move"), n[ft.MoveFailed])
 	if skipped := n[ft.MoveSkipped]; skipped > 0 {
 		s += fmt.Sprintf(", %d skipped", skipped)
@@ -60,27 +60,23 @@ func Tally(run ft.Run) string {
 	return s
 }
 
-// exitError lets an error type embed an *exit.Error. Without the alias, the embedded field would be named Error, and would hide
-// the Error method.
-type exitError = *exit.Error
-
 // FailedMovesError is the error of a run in which moves have failed.
 type FailedMovesError struct {
-	exitError
+	error
 	Why string // Why is the reason why the first move failed, for callers that have not displayed the run.
 }
 
-func (f *FailedMovesError) Unwrap() error { return f.exitError }
+func (f *FailedMovesError) Unwrap() error { return f.error }
 
 // CancelledError is the error of a run that an operator has cancelled.
-type CancelledError struct{ exitError }
+type CancelledError struct{ error }
 
-func (c *CancelledError) Unwrap() error { return c.exitError }
+func (c *CancelledError) Unwrap() error { return c.error }
 
 // runError returns an error unless all moves of a run have succeeded. retriesUntil is the time until which the leader tries to
 // continue the run, or zero if it does not.
 func runError(run ft.Run, retriesUntil time.Time) error {
-	n := CountByPhase(run)
+	n := countByPhase(run)
 	notMade := fmt.Sprintf("%d of %s not completed", len(run.Moves)-n[ft.MoveDone], phrase.Count(len(run.Moves), "move"))
 	switch {
 	case run.Outcome == ft.RunDone && n[ft.MoveFailed]+n[ft.MoveSkipped] == 0:
@@ -90,19 +86,19 @@ func runError(run ft.Run, retriesUntil time.Time) error {
 		if run.Cancel != nil && run.Cancel.Undrain != "" {
 			hint = "the leader creates a new plan for the other drains, if there are any"
 		}
-		return &CancelledError{exit.New(exit.Failed, cancelledMessage(run)+"; "+notMade, hint)}
+		return &CancelledError{exit.New(exit.Failed, DescribeCancellation(run)+"; "+notMade, hint)}
 	case !retriesUntil.IsZero():
 		return exit.New(exit.Failed, fmt.Sprintf("plan %s: %s yet", run.Plan.ID, notMade), phrase.Replans(retriesUntil)+"; run ftctl plan show --follow to watch, or ftctl cancel to stop")
 	}
-	f := &FailedMovesError{exitError: exit.New(exit.Failed, fmt.Sprintf("plan %s: %s", run.Plan.ID, notMade), "fix the cause, then run ftctl rebalance to plan again from the current state")}
+	f := &FailedMovesError{error: exit.New(exit.Failed, fmt.Sprintf("plan %s: %s", run.Plan.ID, notMade), "fix the cause, then run ftctl rebalance to plan again from the current state")}
 	if i := slices.IndexFunc(run.Moves, func(m ft.MoveRun) bool { return m.Phase == ft.MoveFailed }); i >= 0 {
 		f.Why = run.Moves[i].Detail
 	}
 	return f
 }
 
-// cancelledMessage returns the message that a run was cancelled, and by whom.
-func cancelledMessage(run ft.Run) string {
+// DescribeCancellation returns the message that a run was cancelled, and by whom.
+func DescribeCancellation(run ft.Run) string {
 	text := fmt.Sprintf("plan %s was cancelled", run.Plan.ID)
 	if run.Cancel != nil {
 		text += phrase.AuditInfo(run.Cancel.AuditInfo)
