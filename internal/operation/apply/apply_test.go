@@ -2,7 +2,10 @@ package apply_test
 
 import (
 	"context"
+	"math"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -91,6 +94,40 @@ func TestAResumedApplyMakesOnlyTheChangesThatWereShown(t *testing.T) {
 		const want = "because db has been changed in the meantime"
 		if len(db.Replicas) != 3 || result.Error == nil || !strings.Contains(result.Error.Text, want) {
 			t.Errorf("db has replicas on %v, and the result is %s, want %q", db.Replicas, operation.JSON(result), want)
+		}
+	})
+}
+
+// busyHosts refuses the first requests for each guest, because another operation is using its disks.
+type busyHosts struct {
+	operation.Cluster
+	mu       sync.Mutex
+	refusals map[string]int
+	accepted []string
+}
+
+func (h *busyHosts) Power(_ context.Context, r wire.PowerRequest) (wire.PowerResponse, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.refusals[r.Pair] > 0 {
+		h.refusals[r.Pair]--
+		return wire.PowerResponse{}, &ft.Fault{Code: ft.FaultRefused, Text: "it is busy", Refusal: &ft.Refusal{Code: ft.RefusedBusy}}
+	}
+	h.accepted = append(h.accepted, r.Pair)
+	return wire.PowerResponse{}, nil
+}
+
+func TestOnlyTheRequestsForBusyGuestsAreRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const content = "guests:\n- {name: web, autostart: true}\n- {name: db, autostart: true}\n- {name: mail, autostart: true}"
+		on := func(name string) *operationtest.Guest { return operationtest.Protected(name, "host-a", "host-b") }
+		l := operationtest.NewLeader(on("web"), on("db"), on("mail"))
+		hosts := &busyHosts{refusals: map[string]int{"db": 3, "mail": math.MaxInt}}
+		operationtest.WithProtections(l).Cluster = hosts
+		result := operationtest.Submit(t, l, goalOf(t, l, content)).AwaitEnd()
+		const want = "cluster.yaml:4: it is busy; the other changes were made"
+		if !slices.Equal(hosts.accepted, []string{"web", "db"}) || result.Error == nil || result.Error.Text != want {
+			t.Errorf("%v were changed, and the result is %s, want %q", hosts.accepted, operation.JSON(result), want)
 		}
 	})
 }

@@ -30,12 +30,14 @@ func protectedSteps(plan desired.Plan) []desired.GuestStep {
 // guestChanges has the requests for some protected guests that are still to be sent.
 type guestChanges struct {
 	metadata []request
-	// bulk has the changes for one request. ofBulk has the line and the guest of each.
-	bulk   []wire.GuestChange
-	ofBulk []request
+	bulk     []bulkChange
 }
 
-func (c *guestChanges) isEmpty() bool { return len(c.metadata)+len(c.bulk) == 0 }
+// bulkChange is one guest's part of the request for all guests.
+type bulkChange struct {
+	request
+	change wire.GuestChange
+}
 
 // changingProtectedGuests returns the stage that precedes the requests for replicas, so that new replicas respect the new values.
 func (w *work) changingProtectedGuests(s *operation.State) stage {
@@ -97,7 +99,7 @@ func (w *work) changesFor(s *operation.State, steps []desired.GuestStep) *guestC
 		if change.Hosts.Allowed != nil {
 			line = step.Entry.AllowedHosts.Line
 		}
-		c.bulk, c.ofBulk = append(c.bulk, change), append(c.ofBulk, request{line: line, guest: w.refOf(step)})
+		c.bulk = append(c.bulk, bulkChange{request{line: line, guest: w.refOf(step)}, change})
 	}
 	return c
 }
@@ -126,58 +128,53 @@ func (w *work) autostartRequest(s *operation.State, step desired.GuestStep) requ
 
 // changeGuests returns the step that makes the next of some changes, or nil if none is left.
 func (w *work) changeGuests(name string, c *guestChanges) *operation.Step {
-	if c.isEmpty() {
+	if len(c.metadata)+len(c.bulk) == 0 {
 		return nil
 	}
 	return &operation.Step{Name: name, Do: func(ctx context.Context, r *operation.Run) error {
-		if err := w.changeMetadata(ctx, r, c); err != nil {
-			return err
+		for len(c.metadata) > 0 {
+			chunk := c.metadata[:min(len(c.metadata), metadataChunk)]
+			if err := w.changeMetadata(ctx, r, chunk); err != nil {
+				return err
+			}
+			c.metadata = c.metadata[len(chunk):]
 		}
 		return w.changeInBulk(ctx, r, c)
 	}}
 }
 
-// changeMetadata sends the requests for single guests, several at a time. It repeats those whose guests are busy.
-func (w *work) changeMetadata(ctx context.Context, r *operation.Run, c *guestChanges) error {
-	for len(c.metadata) > 0 {
-		chunk := c.metadata[:min(len(c.metadata), metadataChunk)]
-		errs := make([]error, len(chunk))
-		isSent := make([]bool, len(chunk))
-		err := r.Try(ctx, func() (busy error) {
-			for i := range chunk {
-				if !isSent[i] {
-					errs[i] = replicas.CheckMayBegin(r, chunk[i].guest)
-				}
-			}
-			operation.InParallel(len(chunk), func(i int) {
-				if !isSent[i] && errs[i] == nil {
-					_, errs[i] = chunk[i].send(ctx)
-				}
-			})
-			for i, err := range errs {
-				isSent[i] = !operation.IsBusy(err)
-				if !isSent[i] {
-					busy = err
-				}
-			}
-			return operation.Again(busy, operation.PairChangeTimeout)
-		})
-		if operation.IsBusy(err) { // It is the failure of its line.
-			err = nil
-		}
-		for i, sent := range chunk {
-			err = cmp.Or(err, w.record(ctx, r, sent, errs[i]))
-		}
-		if err != nil {
-			return err
-		}
-		c.metadata = c.metadata[len(chunk):]
-	}
-	return nil
-}
-
 // metadataChunk is the number of requests after which a cancellation takes effect.
 const metadataChunk = 32
+
+// changeMetadata sends some requests for single guests, several at a time. It repeats those whose guests are busy.
+func (w *work) changeMetadata(ctx context.Context, r *operation.Run, requests []request) error {
+	errs := make([]error, len(requests))
+	var pending []int
+	for i := range requests {
+		pending = append(pending, i)
+	}
+	err := r.Try(ctx, func() error {
+		for _, i := range pending {
+			errs[i] = replicas.CheckMayBegin(r, requests[i].guest)
+		}
+		operation.InParallel(len(pending), func(n int) {
+			if i := pending[n]; errs[i] == nil {
+				_, errs[i] = requests[i].send(ctx)
+			}
+		})
+		if pending = slices.DeleteFunc(pending, func(i int) bool { return !operation.IsBusy(errs[i]) }); len(pending) == 0 {
+			return nil
+		}
+		return operation.Again(errs[pending[0]], operation.PairChangeTimeout)
+	})
+	if operation.IsBusy(err) { // It is the failure of its line.
+		err = nil
+	}
+	for i, sent := range requests {
+		err = cmp.Or(err, w.record(ctx, r, sent, errs[i]))
+	}
+	return err
+}
 
 // changeInBulk changes the start orders and hosts of the guests with one request.
 func (w *work) changeInBulk(ctx context.Context, r *operation.Run, c *guestChanges) error {
@@ -187,40 +184,36 @@ func (w *work) changeInBulk(ctx context.Context, r *operation.Run, c *guestChang
 	if err := replicas.CheckMayBegin(r, operation.Guest{}); err != nil {
 		return err
 	}
-	var held guestChanges
-	for i, of := range c.ofBulk {
-		if r.Holds(of.guest) {
-			held.bulk, held.ofBulk = append(held.bulk, c.bulk[i]), append(held.ofBulk, of)
-		} else {
-			w.leaveAlone(of.line, of.guest)
-		}
-	}
-	*c = held
-	results, err := w.sendInBulk(ctx, &r.State, c)
+	c.bulk = slices.DeleteFunc(c.bulk, func(b bulkChange) bool { return w.failIfTaken(&r.State, b.line, b.guest) })
+	results, err := w.sendInBulk(ctx, &r.State, c.bulk)
 	if err != nil {
 		return operation.AgainIf(func(error) bool { return operation.IsTransient(err) }, client.UnknownOutcome(ctx, err), operation.PairChangeTimeout)
 	}
 	var shared notes.Shared
 	for i, result := range results {
 		if result.Note != "" {
-			shared.Add(c.ofBulk[i].guest.Name, []string{result.Note})
+			shared.Add(c.bulk[i].guest.Name, []string{result.Note})
 		}
-		if err := w.record(ctx, r, c.ofBulk[i], errorOf(result)); err != nil {
+		if err := w.record(ctx, r, c.bulk[i].request, errorOf(result)); err != nil {
 			return err
 		}
 	}
 	shared.Show(r.Note)
-	*c = guestChanges{}
+	c.bulk = nil
 	return nil
 }
 
-// sendInBulk returns the result of each change in c.bulk. It can be a dry run.
-func (w *work) sendInBulk(ctx context.Context, s *operation.State, c *guestChanges) ([]wire.GuestChanged, error) {
-	if len(c.bulk) == 0 {
+// sendInBulk returns the result of each change. It can be a dry run.
+func (w *work) sendInBulk(ctx context.Context, s *operation.State, bulk []bulkChange) ([]wire.GuestChanged, error) {
+	if len(bulk) == 0 {
 		return nil, nil
 	}
-	resp, err := w.leader.ChangeGuests(ctx, wire.GuestChanges{Guests: c.bulk, By: s.By})
-	return resp.Results[:min(len(resp.Results), len(c.bulk))], err
+	request := wire.GuestChanges{By: s.By}
+	for _, b := range bulk {
+		request.Guests = append(request.Guests, b.change)
+	}
+	resp, err := w.leader.ChangeGuests(ctx, request)
+	return resp.Results[:min(len(resp.Results), len(bulk))], err
 }
 
 func errorOf(result wire.GuestChanged) error {

@@ -133,11 +133,11 @@ func (w *work) protectedGuestChecks(ctx context.Context, s *operation.State) ([]
 		steps[i].Start.After = nil // Compare has validated these guests, which may not be protected yet.
 	}
 	changes := w.changesFor(s, steps)
-	results, err := w.sendInBulk(api.DryRun(ctx), s, changes)
+	results, err := w.sendInBulk(api.DryRun(ctx), s, changes.bulk)
 	all, changesPolicy := changes.metadata, w.changesPolicy()
 	for i, result := range results {
 		send := func(context.Context) ([]string, error) { return nil, errorOf(result) }
-		all = append(all, request{line: changes.ofBulk[i].line, placesReplica: changesPolicy, send: send})
+		all = append(all, request{line: changes.bulk[i].line, placesReplica: changesPolicy, send: send})
 	}
 	return all, err
 }

@@ -33,8 +33,8 @@ func (w *work) replicaStages(ctx context.Context, s *operation.State) (stages []
 	var shrinking, growing []*replicas.Guest
 	lines := map[*replicas.Guest]int{}
 	for _, step := range steps {
-		guest := w.replicas.Add(s, w.refOf(step), replicaSpec(step))
-		guest.Request, lines[guest] = protectRequest(step), step.Entry.Line
+		guest := w.replicas.Add(s, &replicas.Guest{Ref: w.refOf(step), Request: protectRequest(step), Spec: replicaSpec(step)})
+		lines[guest] = step.Entry.Line
 		if step.RemovesReplicas() {
 			shrinking = append(shrinking, guest)
 		} else {
@@ -68,14 +68,17 @@ func (w *work) requestedEarlier(ctx context.Context, s *operation.State, lines m
 	for _, entry := range w.goal.file.Guests {
 		lineOf[entry.Name] = entry.Line
 	}
-	var others replicas.Work
+	var others []*replicas.Guest
 	for _, guest := range w.goal.current.Guests {
 		if ref, isClaimed := w.refs[guest.UUID]; isClaimed && guest.IsProtected() && !isPlanned[ref] {
-			lines[others.Add(s, ref, ft.ReplicaSpec{Pair: guest.Pair})] = cmp.Or(lineOf[ref.UUID], lineOf[ref.Name])
+			others = append(others, &replicas.Guest{Ref: ref, Spec: ft.ReplicaSpec{Pair: guest.Pair}})
 		}
 	}
-	requested := replicas.Requested(ctx, w.leader, s, others.Guests...)
-	w.replicas.Adopt(requested)
+	requested := replicas.Requested(ctx, w.leader, s, others...)
+	for _, guest := range requested {
+		w.replicas.Add(s, guest)
+		lines[guest] = cmp.Or(lineOf[guest.Ref.UUID], lineOf[guest.Ref.Name])
+	}
 	return requested
 }
 
@@ -87,9 +90,8 @@ func (w *work) arranging(batch []*replicas.Guest, lines map[*replicas.Guest]int)
 		for _, guest := range batch {
 			switch {
 			case guest.HasEnded:
-			case !s.Holds(guest.Ref):
+			case w.failIfTaken(s, lines[guest], guest.Ref):
 				guest.HasEnded = true
-				w.leaveAlone(lines[guest], guest.Ref)
 			case !s.IsEnding() || !guest.HasReplicas(&s.Status, pairs.Of(guest.Ref)):
 				guest.Err = nil
 				guests = append(guests, guest)
@@ -113,14 +115,14 @@ func (w *work) arrange(ctx context.Context, r *operation.Run, guests []*replicas
 		failure := guest.Err
 		switch name := guest.Ref.Name; {
 		case failure != nil:
-		case watch != nil && watch.IsMet(guest):
+		case watch != nil && guest.IsMet():
 			r.Record(guest.Ref, name+" has its replicas")
 		case err == nil && w.goal.Detach:
 			r.Record(guest.Ref, "the replicas of "+name+" were requested")
 		case err != nil || r.Cancel != nil:
 			continue
 		default:
-			why, remedy := watch.WhyUnmet(guest)
+			why, remedy := guest.WhyUnmet()
 			failure = exit.New(exit.Failed, fmt.Sprintf("%s did not get its replicas: %s", name, why), remedy)
 		}
 		fatal := w.fail(ctx, r, lines[guest], guest.Ref, failure)

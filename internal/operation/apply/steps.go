@@ -194,11 +194,8 @@ func (w *work) removalStages(s *operation.State) (stages []stage) {
 	for _, step := range w.Unprotected {
 		m := &protect.Removal{Guest: w.refOf(step), Pair: *pairOf(pairs, step), Detach: w.goal.Detach}
 		stages = append(stages, func(ctx context.Context, s *operation.State) *operation.Step {
-			if !m.HasEnded && !s.Holds(m.Guest) {
+			if m.HasEnded || w.failIfTaken(s, step.Entry.Line, m.Guest) {
 				m.HasEnded = true
-				w.leaveAlone(step.Entry.Line, m.Guest)
-			}
-			if m.HasEnded {
 				return nil
 			}
 			m.OnEnd = func(r *operation.Run, err error) error {
@@ -213,10 +210,14 @@ func (w *work) removalStages(s *operation.State) (stages []stage) {
 	return stages
 }
 
-// leaveAlone counts a line as failed, because a newer request has taken its guest.
-func (w *work) leaveAlone(line int, guest operation.Guest) {
+// failIfTaken counts a line as failed if a newer request has taken its guest, and reports whether it has.
+func (w *work) failIfTaken(s *operation.State, line int, guest operation.Guest) bool {
+	if s.Holds(guest) {
+		return false
+	}
 	problem, _ := problemOf(line, operation.LeftAlone(guest))
 	w.goal.Result.Failed = append(w.goal.Result.Failed, problem)
+	return true
 }
 
 // pairOf returns the status of the pair of a step's guest, or nil if the guest is not protected. It has only a name if no host reports it.

@@ -133,8 +133,8 @@ func (g *Many) begin(s *operation.State) {
 	for i := range g.Result.Guests {
 		result := &g.Result.Guests[i]
 		result.State = wire.EligibilitySkipped
-		guest := g.work.Add(s, g.Guests[i], ft.ReplicaSpec{Count: g.Replicas, Host: result.To})
-		guest.Request, guest.IsNew = g.Requests[i], guest.IsNew && !result.Paired
+		guest := g.work.Add(s, &replicas.Guest{Ref: g.Guests[i], Request: g.Requests[i], Spec: ft.ReplicaSpec{Count: g.Replicas, Host: result.To}})
+		guest.IsNew = guest.IsNew && !result.Paired
 		g.guestOf[result] = guest
 	}
 }
@@ -183,15 +183,15 @@ func recordOutcome(r *operation.Run, w *replicas.Watch, guest *replicas.Guest, r
 		return
 	case guest.Err != nil:
 		result.Why, result.Remedy = reasonOf(guest.Err)
-	case w.IsMet(guest):
+	case guest.IsMet():
 		guest.HasEnded = true
-		result.State, result.To = wire.EligibilityProtected, cmp.Or(cmp.Or(w.Hosts(guest)...), result.To)
+		result.State, result.To = wire.EligibilityProtected, cmp.Or(guest.FirstHost(), result.To)
 		r.Record(guest.Ref, guest.Ref.Name+" "+notes.ProtectedText(r.Status, guest.Spec.Pair))
 		return
 	case r.Cancel != nil, batchErr != nil && guest.Progress.Open():
 		return
 	default:
-		result.Why, result.Remedy = w.WhyUnmet(guest)
+		result.Why, result.Remedy = guest.WhyUnmet()
 	}
 	guest.HasEnded, result.State = true, wire.EligibilityFailed
 	r.RecordFailure(guest.Ref, fmt.Errorf("%s was not protected: %s", guest.Ref.Name, result.Why))

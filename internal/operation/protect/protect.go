@@ -84,7 +84,7 @@ func (g *Protect) Action() string { return operation.ActionProtect }
 // Plan is the goal's operation.Planner.
 func (g *Protect) Plan(ctx context.Context, l Leader, s *operation.State) (e operation.Effect, _ error) {
 	for _, guest := range g.Guests[len(g.progress):] {
-		g.progress = append(g.progress, &progress{Guest: g.work.Add(s, guest, g.Spec)})
+		g.progress = append(g.progress, &progress{Guest: g.work.Add(s, &replicas.Guest{Ref: guest, Spec: g.Spec})})
 	}
 	g.work.IsOfRule = g.Rule != ""
 	for _, done := range g.progress {

@@ -5,7 +5,7 @@ package replicas
 import (
 	"cmp"
 	"context"
-	"slices"
+	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
@@ -38,8 +38,9 @@ type Guest struct {
 	// HasEnded is true once the guest's result is known, so that it needs no further step.
 	HasEnded bool
 
-	Err      error                // Err is why the protection could not begin.
-	Progress wire.ReplicaProgress // Progress is the last state of the guest's request for replicas.
+	// Err is why the protection could not begin.
+	Err error
+	watched
 
 	work *Work // work is nil unless the guest belongs to one.
 	// isRequested is true if an earlier leader has requested the replicas, so that they are only watched.
@@ -79,14 +80,14 @@ func Arrange(ctx context.Context, l Leader, r *operation.Run, batch Batch) (*Wat
 		}
 		return nil, err
 	}
-	w := newWatch(l, r, batch, requests)
+	for i, progress := range requests {
+		begun[i].watched = watched{Progress: progress, firstCount: progress.Count}
+	}
+	batch.Guests = begun
+	w := &Watch{Batch: batch, leader: l, run: r, began: time.Now(), followedMoves: map[ft.MoveRef]bool{}}
 	err = w.watch(ctx)
 	for _, g := range begun {
-		if i := slices.IndexFunc(w.requests, func(p wire.ReplicaProgress) bool { return p.Pair == g.Spec.Pair }); i >= 0 {
-			g.Progress = w.requests[i]
-		}
-		hasNoReplica := w.placedOn[g.Spec.Pair] == "" && len(w.sets[g.Spec.Pair].All) == 0
-		if g.IsNew && hasNoReplica && g.Progress.State == ft.RequestUnplaced {
+		if g.IsNew && g.FirstHost() == "" && g.Progress.State == ft.RequestUnplaced {
 			rollBack(ctx, l, r, g)
 		}
 	}
@@ -114,13 +115,12 @@ func beginProtections(ctx context.Context, l Leader, r *operation.Run, guests []
 
 // request commits the requests for some guests' replicas, unless an earlier leader has done so, and returns their progress.
 func request(ctx context.Context, l Leader, r *operation.Run, guests []*Guest, waitsIfRefused bool) (all []wire.ReplicaProgress, err error) {
-	var query wire.ReplicaQuery
+	if areRequested(guests) {
+		return persistently(ctx, r, func() ([]wire.ReplicaProgress, error) { return progressOf(ctx, l, Pairs{}, guests) })
+	}
 	want := wire.WantReplicas{By: r.By}
 	for _, g := range guests {
-		query.Pairs, want.Specs = append(query.Pairs, g.Spec.Pair), append(want.Specs, g.Spec)
-	}
-	if areRequested(guests) {
-		return persistently(ctx, r, func() ([]wire.ReplicaProgress, error) { return l.ReplicaProgress(ctx, query) })
+		want.Specs = append(want.Specs, g.Spec)
 	}
 	if err := saveRaisedCounts(ctx, r, guests); err != nil {
 		return nil, err
@@ -186,7 +186,7 @@ func ArrangeOne(ctx context.Context, l Leader, r *operation.Run, guest *Guest, d
 	if err := cmp.Or(guest.Err, err); err != nil {
 		return err
 	}
-	if r.IsWithdrawn() && !w.IsMet(guest) {
+	if r.IsWithdrawn() && !guest.IsMet() {
 		return operation.ErrStopped
 	}
 	return w.reportOne(ctx, guest)

@@ -25,18 +25,10 @@ func (w *Work) HandleCancellation(l Leader, s *operation.State, e *operation.Eff
 	if !isCancelled || len(e.Steps) == 0 || len(w.Guests) == 0 {
 		return
 	}
-	if !w.hasWaited {
-		e.Add(operation.Step{Name: "the end of the copies", Kind: operation.UnderWay, Do: func(ctx context.Context, r *operation.Run) error {
-			w.hasWaited = true
-			return w.awaitCopies(ctx, l, r)
-		}})
-	}
-	if !w.hasUndone {
-		e.Add(operation.Step{Name: "the withdrawal of the unmet requests", Kind: operation.Closing, Do: func(ctx context.Context, r *operation.Run) error {
-			w.hasUndone = true
-			return w.undo(ctx, l, r)
-		}})
-	}
+	await := func(ctx context.Context, r *operation.Run) error { return w.awaitCopies(ctx, l, r) }
+	undo := func(ctx context.Context, r *operation.Run) error { return w.undo(ctx, l, r) }
+	e.Add(operation.Step{Name: "the end of the copies", Kind: operation.UnderWay, Do: await})
+	e.Add(operation.Step{Name: "the withdrawal of the unmet requests", Kind: operation.Closing, Do: undo})
 }
 
 // saveRaisedCounts saves the earlier number of replicas of each guest of a Work that is about to get a higher one.
@@ -98,13 +90,12 @@ func (w *Work) stop(ctx context.Context, l Leader, r *operation.Run) error {
 // noticeWithdrawal lowers the raised numbers after ftctl cancel without an ID, which ends the plan itself and so does not call
 // Effect.Stop. That must happen before the running copy ends, or the leader would begin the next one. w may be nil.
 func (w *Work) noticeWithdrawal(ctx context.Context, l Leader, r *operation.Run) {
-	if w == nil || !r.IsWithdrawn() || r.Cancel.StopsWork {
+	isUnnoticed := r.IsWithdrawn() && !r.Cancel.StopsWork
+	if w == nil || !isUnnoticed || len(r.Saved.ReplicaCounts) == 0 {
 		return
 	}
-	if len(r.Saved.ReplicaCounts) > 0 {
-		if err := w.stop(ctx, l, r); err != nil {
-			r.Warn("the leader may still add replicas, because %v", err)
-		}
+	if err := w.stop(ctx, l, r); err != nil {
+		r.Warn("the leader may still add replicas, because %v", err)
 	}
 }
 
@@ -177,7 +168,8 @@ func (w *Work) undo(ctx context.Context, l Leader, r *operation.Run) error {
 	guests := w.held(&r.State)
 	pairs, attempts := PairsIn(&r.Status), latestAttempts(ctx, l, r)
 	var failed []*Guest
-	for i, request := range progressOf(ctx, l, pairs, guests) {
+	requests, _ := progressOf(ctx, l, pairs, guests) // Only a host that no longer leads fails here.
+	for i, request := range requests {
 		g, last := guests[i], attempts[request.Pair]
 		if g.HasEnded || isAlive(request) || last.isRunning() {
 			continue

@@ -9,7 +9,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
-	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -18,18 +17,14 @@ import (
 )
 
 // NoPlaceError is the error for a guest whose replica no host can take.
-type NoPlaceError struct{ exitError }
+type NoPlaceError struct{ error }
 
-// exitError lets an error type embed an *exit.Error without hiding its method Error.
-type exitError = *exit.Error
-
-func (e *NoPlaceError) Unwrap() error { return e.exitError }
+func (e *NoPlaceError) Unwrap() error { return e.error }
 
 // reportOne reports the result of ArrangeOne.
-func (w *Watch) reportOne(ctx context.Context, guest *Guest) error {
+func (w *Watch) reportOne(ctx context.Context, g *Guest) error {
 	r := w.run
-	spec := guest.Spec
-	p := w.requests[0]
+	pair, p := g.Spec.Pair, g.Progress
 	switch {
 	case w.Detach && p.Plan != "": // The leader has started, and the operator does not want to wait.
 		if v, err := w.leader.Run(ctx, p.Plan); err == nil && len(v.Run.Moves) == 1 {
@@ -37,30 +32,30 @@ func (w *Watch) reportOne(ctx context.Context, guest *Guest) error {
 		}
 		r.ShowDetached(p.Plan)
 		return nil
-	case len(w.sets[p.Pair].All) > 0: // The guest has or had several replicas.
-		return w.reportReplicaCount(w.sets[p.Pair])
-	case w.isMet(p) && w.placedOn[p.Pair] == "": // No move was needed.
-		showResult(r, p.Pair, wire.ProtectSpec{Pair: spec.Pair, Host: spec.Host, Restart: spec.Restart}, w.noteProtected(p.Pair)+" (already)")
+	case len(g.set.All) > 0: // The guest has or had several replicas.
+		return w.reportReplicaCount(g)
+	case g.IsMet() && g.placedOn == "": // No move was needed.
+		showResult(r, pair, wire.ProtectSpec{Pair: pair, Host: g.Spec.Host, Restart: g.Spec.Restart}, w.noteProtected(pair)+" (already)")
 	case w.lastAttempt == nil:
 	case ft.OnlyMirrored(w.lastAttempt.Run.Pairs, w.lastAttempt.Run.Plan.Moves...):
 		line := ""
-		if w.isMet(p) {
-			line = w.noteProtected(p.Pair) + w.took()
+		if g.IsMet() {
+			line = w.noteProtected(pair) + w.took()
 		}
-		showResult(r, p.Pair, *w.lastAttempt, line)
+		showResult(r, pair, *w.lastAttempt, line)
 	default:
-		if w.isMet(p) {
-			r.Record(guestOf(r, p.Pair), w.noteProtected(p.Pair))
+		if g.IsMet() {
+			r.Record(guestOf(r, pair), w.noteProtected(pair))
 		}
 		plans.Report(ctx, w.leader, r.Log, *w.lastAttempt)
 	}
-	if w.isMet(p) {
+	if g.IsMet() {
 		return nil
 	}
-	why, remedy := w.whyUnmet(p)
-	message := fmt.Sprintf("%s cannot be protected: %s", cmp.Or(guest.Request.Guest, r.Status.Called(p.Pair)), why)
+	why, remedy := g.WhyUnmet()
+	message := fmt.Sprintf("%s cannot be protected: %s", cmp.Or(g.Request.Guest, r.Status.Called(pair)), why)
 	switch {
-	case p.State == ft.RequestUnplaced && w.placedOn[p.Pair] == "":
+	case p.State == ft.RequestUnplaced && g.placedOn == "":
 		return &NoPlaceError{exit.New(exit.Failed, message, remedy)}
 	case p.Open() && w.lastAttempt == nil:
 		return exit.New(exit.Unavailable, message, remedy)
@@ -68,21 +63,20 @@ func (w *Watch) reportOne(ctx context.Context, guest *Guest) error {
 	return exit.New(exit.Failed, message, remedy)
 }
 
-// reportReplicaCount reports how many replicas the guest has. The watch must have exactly one request.
-func (w *Watch) reportReplicaCount(set summary.Set) error {
-	p := w.requests[0]
-	s := w.run.Status
-	if !set.Complete() {
-		why, remedy := w.whyUnmet(p)
-		return exit.New(exit.Failed, s.Called(p.Pair)+": "+why, remedy)
+// reportReplicaCount reports how many replicas the guest of ArrangeOne has.
+func (w *Watch) reportReplicaCount(g *Guest) error {
+	s, pair := w.run.Status, g.Spec.Pair
+	if !g.IsMet() {
+		why, remedy := g.WhyUnmet()
+		return exit.New(exit.Failed, s.Called(pair)+": "+why, remedy)
 	}
-	notes.Voters(w.run.Log, s, p.Pair)
-	var result any = wire.ProtectSpec{Pair: p.Pair, Host: p.Host}
+	var result any = wire.ProtectSpec{Pair: pair, Host: g.Progress.Host}
 	if w.lastAttempt != nil {
 		result = *w.lastAttempt
 	}
-	notes.Failovers(w.run.Log, s, p.Pair)
-	showResult(w.run, p.Pair, result, notes.ProtectedBy(s, p.Pair, s.Called(p.Pair), set)+w.took())
+	notes.Voters(w.run.Log, s, pair)
+	notes.Failovers(w.run.Log, s, pair)
+	showResult(w.run, pair, result, notes.ProtectedBy(s, pair, s.Called(pair), g.set)+w.took())
 	return nil
 }
 
@@ -91,19 +85,17 @@ func (w *Watch) took() string {
 	return fmt.Sprintf(" (%v)", max(time.Since(w.began).Round(time.Second), time.Second))
 }
 
-// IsMet reports whether a guest of the batch has got its replicas.
-func (w *Watch) IsMet(g *Guest) bool { return g.Err == nil && w.isMet(g.Progress) }
+// ShortGuest is a guest that has not got the replicas that were requested for it.
+type ShortGuest struct{ Name, Why string }
 
-// WhyUnmet returns the reason why a guest of the batch did not get its replicas, and what the operator can do.
-func (w *Watch) WhyUnmet(g *Guest) (why, remedy string) { return w.whyUnmet(g.Progress) }
-
-// Hosts returns the hosts of the replicas that a guest of the batch was seen to have or to get.
-func (w *Watch) Hosts(g *Guest) []ft.HostID {
-	hosts := w.sets[g.Spec.Pair].Hosts()
-	if host := w.placedOn[g.Spec.Pair]; len(hosts) == 0 && host != "" {
-		return []ft.HostID{host}
+// ShortGuests returns the guests of a watch that has ended whose requests were not met.
+func (w *Watch) ShortGuests() (short []ShortGuest) {
+	for _, g := range w.Guests {
+		if why, _ := g.WhyUnmet(); !g.IsMet() {
+			short = append(short, ShortGuest{w.run.Status.Called(g.Spec.Pair), why})
+		}
 	}
-	return hosts
+	return short
 }
 
 // ErrorIfCancelled returns an error with a hint if an operator has cancelled the plan of the last attempt. w may be nil.
@@ -111,26 +103,28 @@ func (w *Watch) ErrorIfCancelled(hint string) error {
 	if w == nil || w.lastAttempt == nil || w.lastAttempt.Run.Cancel == nil {
 		return nil
 	}
-	run := w.lastAttempt.Run
-	return exit.New(exit.Failed, fmt.Sprintf("plan %s was cancelled%s", run.Plan.ID, phrase.AuditInfo(run.Cancel.AuditInfo)), hint)
+	return exit.New(exit.Failed, plans.DescribeCancellation(w.lastAttempt.Run), hint)
 }
 
-// isMet reports whether a guest has its secondary, or all its replicas if it has several. A sync that was in progress when its
+// FirstHost returns the host of the first replica that the guest was seen to have or to get, or an empty string.
+func (g *watched) FirstHost() ft.HostID { return cmp.Or(cmp.Or(g.set.Hosts()...), g.placedOn) }
+
+// IsMet reports whether the guest has its secondary, or all its replicas if it has several. A sync that was in progress when its
 // request was withdrawn can still have succeeded.
-func (w *Watch) isMet(p wire.ReplicaProgress) bool {
-	if set, counted := w.sets[p.Pair]; counted {
-		return set.Complete()
+func (g *watched) IsMet() bool {
+	if g.set.Wanted > 0 {
+		return g.set.Complete()
 	}
-	return p.State == ft.RequestMet || w.placedOn[p.Pair] != ""
+	return g.Progress.State == ft.RequestMet || g.placedOn != ""
 }
 
-// whyUnmet returns the reason why a guest did not get its secondary, and what the operator can do.
-func (w *Watch) whyUnmet(p wire.ReplicaProgress) (why, remedy string) {
-	set := w.sets[p.Pair]
+// WhyUnmet returns the reason why the guest did not get its replicas, and what the operator can do.
+func (g *watched) WhyUnmet() (why, remedy string) {
+	p, set := g.Progress, g.set
 	if len(set.All) > 0 {
 		p.Why = cmp.Or(p.Why, set.All[len(set.All)-1].Reason) // Replicas that are in sync come first, so the last one has the problem.
 	}
-	if p.Open() || p.State == ft.RequestMet {
+	if isAlive(p) {
 		why = cmp.Or(p.Waits, p.Why, "the leader cannot create a replica of the guest in its current state")
 		return withCount(set, why), "the leader keeps trying; see ftctl status; ftctl cancel withdraws the request"
 	}

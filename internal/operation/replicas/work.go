@@ -19,15 +19,14 @@ type Work struct {
 	// IsOfRule is true for the operation of a standing rule. The leader itself ends its protections after a cancellation.
 	IsOfRule bool
 
-	hasStopped           bool
-	hasWaited, hasUndone bool // These are true once the two steps that follow a cancellation have been taken.
+	hasStopped bool
 }
 
-// Add adds a guest of the goal. Call it in the first plan.
-func (w *Work) Add(s *operation.State, ref operation.Guest, spec ft.ReplicaSpec) *Guest {
-	g := &Guest{Ref: ref, Spec: spec, work: w}
-	if s.Phase == operation.Running && ref.Pair == "" {
-		g.IsNew = s.HasBegun(ref) || isUnprotected(s, ref)
+// Add adds a guest of the goal, and returns it. Call it in the first plan.
+func (w *Work) Add(s *operation.State, g *Guest) *Guest {
+	g.work = w
+	if s.Phase == operation.Running && g.Ref.Pair == "" {
+		g.IsNew = s.HasBegun(g.Ref) || isUnprotected(s, g.Ref)
 	}
 	w.Guests = append(w.Guests, g)
 	return g
@@ -57,14 +56,6 @@ func markNew(ctx context.Context, r *operation.Run, guests []*Guest) error {
 		return nil
 	}
 	return r.MarkBegun(ctx, refs...)
-}
-
-// Adopt takes over guests that were added to another Work.
-func (w *Work) Adopt(guests []*Guest) {
-	for _, g := range guests {
-		g.work = w
-	}
-	w.Guests = append(w.Guests, guests...)
 }
 
 // Pairs finds the pairs of many guests in a status.
@@ -112,8 +103,8 @@ func Requested(ctx context.Context, l Leader, s *operation.State, guests ...*Gue
 	if !s.IsResumed {
 		return nil
 	}
-	pairs := PairsIn(&s.Status)
-	for i, p := range progressOf(ctx, l, pairs, guests) {
+	all, _ := progressOf(ctx, l, PairsIn(&s.Status), guests) // Only a host that no longer leads fails here.
+	for i, p := range all {
 		g := guests[i]
 		isOwn := !p.At.Before(s.At) && cmp.Or(g.Spec.Count, p.Count) == p.Count
 		if isOwn && isAlive(p) {
@@ -126,14 +117,13 @@ func Requested(ctx context.Context, l Leader, s *operation.State, guests ...*Gue
 	return requested
 }
 
-// progressOf returns the progress of each guest's latest request. It returns nil after an error.
-func progressOf(ctx context.Context, l Leader, pairs Pairs, guests []*Guest) []wire.ReplicaProgress {
+// progressOf returns the progress of each guest's latest request. pairs may be zero if the specs of all guests name their pairs.
+func progressOf(ctx context.Context, l Leader, pairs Pairs, guests []*Guest) ([]wire.ReplicaProgress, error) {
 	var query wire.ReplicaQuery
 	for _, g := range guests {
 		query.Pairs = append(query.Pairs, pairs.nameOf(g))
 	}
-	all, _ := l.ReplicaProgress(ctx, query) // Only a host that no longer leads fails here.
-	return all
+	return l.ReplicaProgress(ctx, query)
 }
 
 // isAlive reports whether a request has succeeded or can still succeed.
@@ -172,20 +162,15 @@ func (w *Work) RecordRest(r *operation.Run) {
 			continue
 		}
 		p := pairs.Of(g.Ref)
-		line := Describe(g.Ref.Name, summary.SetOf(p).InSync())
+		line := g.Ref.Name + " has no replica"
+		if hosts := summary.SetOf(p).InSync(); len(hosts) > 0 {
+			line = fmt.Sprintf("%s has %s, on %s", g.Ref.Name, phrase.Count(len(hosts), "replica"), phrase.SomeHosts(hosts))
+		}
 		if g.HasReplicas(&r.Status, p) {
 			r.Say("%s", line)
 		}
 		r.Record(g.Ref, line)
 	}
-}
-
-// Describe says on which hosts a guest has replicas.
-func Describe(guest string, hosts []ft.HostID) string {
-	if len(hosts) == 0 {
-		return guest + " has no replica"
-	}
-	return fmt.Sprintf("%s has %s, on %s", guest, phrase.Count(len(hosts), "replica"), phrase.SomeHosts(hosts))
 }
 
 // held returns the guests that the operation still claims.
