@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -30,7 +31,7 @@ func (p *guestPlan) addMove(ctx context.Context, changesOptions bool) error {
 		p.add(step)
 		return nil
 	}
-	plan, err := p.planMove(ctx, plans.Draft)
+	plan, err := p.planMove(api.DryRun(ctx))
 	switch isPossible := err == nil && len(plan.Moves) > 0; {
 	case !isPossible && changesOptions && !p.state.IsDryRun:
 	case err != nil:
@@ -53,8 +54,8 @@ func (p *guestPlan) runningPlan(ctx context.Context, isMeant func(ft.Move) bool)
 	return plans.RunningFor(ctx, p.leader, p.state, isMeant)
 }
 
-// planMove returns the plan that moves the replica. propose is plans.Draft or plans.Propose.
-func (p *guestPlan) planMove(ctx context.Context, propose func(context.Context, plans.Leader, *operation.State, wire.PlanRequest) (ft.Plan, error)) (ft.Plan, error) {
+// planMove returns the plan that moves the replica.
+func (p *guestPlan) planMove(ctx context.Context) (ft.Plan, error) {
 	name := p.request.Guest
 	if p.pair == nil {
 		if _, err := operation.LookupPair(p.state.Status, name); err != nil {
@@ -64,7 +65,7 @@ func (p *guestPlan) planMove(ctx context.Context, propose func(context.Context, 
 	if p.pair == nil || p.pair.MovablePrimary() == nil {
 		return ft.Plan{}, exit.New(exit.Refused, name+" is not running, so its replica cannot be moved", "ftctl status "+text.Shell(name))
 	}
-	return propose(ctx, p.leader, p.state, wire.PlanRequest{Relocate: &wire.Relocation{Pair: p.pair.Name, Host: p.Spec.Host, ReplicaOnly: true}})
+	return plans.Propose(ctx, p.leader, p.state, wire.PlanRequest{Relocate: &wire.Relocation{Pair: p.pair.Name, Host: p.Spec.Host, ReplicaOnly: true}})
 }
 
 func (p *guestPlan) previewMove(ctx context.Context, plan ft.Plan) {
@@ -80,7 +81,7 @@ func (p *guestPlan) previewMove(ctx context.Context, plan ft.Plan) {
 }
 
 func (p *guestPlan) moveReplica(ctx context.Context, r *operation.Run) error {
-	plan, err := p.planMove(ctx, plans.Propose)
+	plan, err := p.planMove(ctx)
 	if err == nil && len(plan.Moves) == 0 { // The next plan reports that the replica is there.
 		return nil
 	}

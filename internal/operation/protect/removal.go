@@ -167,15 +167,10 @@ func DescribeDeletion(p ft.PairStatus) string {
 
 // NoteRemovals tells the operator what remains, and what stops working, when the protection of some guests ends.
 func NoteRemovals(ctx context.Context, l operation.Snapshots, log operation.Log, s *ft.Status, pairs ...ft.PairStatus) {
-	guestOf := map[string]*ft.GuestStatus{}
-	for i := range s.Guests {
-		guestOf[s.Guests[i].Pair] = &s.Guests[i]
-	}
+	guests := operation.IndexGuests(*s)
 	for _, p := range pairs {
 		notes.Removal(log, p, ft.Move{})
-		if guest := guestOf[p.Name]; guest != nil {
-			noteEndOfBackups(log, p.Called(), guest)
-		}
+		noteEndOfBackups(log, p.Called(), guests.Of(p.Name))
 	}
 	noteUnreachable(ctx, l, log, s, pairs)
 }

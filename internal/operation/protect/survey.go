@@ -42,7 +42,8 @@ type Survey struct {
 func (v *Survey) Find(ctx context.Context, target string) (err error) {
 	request := wire.ProtectAllRequest{Target: target, Stopped: v.Stopped, Kind: v.Request.Kind, Separation: v.Request.Separation, SeparateBy: v.Request.SeparateBy}
 	request.AllowedHosts = v.Request.Hosts.AllowedHosts()
-	checked := map[string]wire.Protectable{}
+	v.checks = map[string]wire.Protecting{}
+	refused := map[string]wire.Protectable{}
 	// Repeat until a survey finds no more guests that their hosts refuse.
 	for excludedBefore := -1; excludedBefore < len(request.Without); {
 		excludedBefore = len(request.Without)
@@ -52,12 +53,12 @@ func (v *Survey) Find(ctx context.Context, target string) (err error) {
 		var todo []*wire.Protectable
 		for i := range v.All.Guests {
 			g := &v.All.Guests[i]
-			switch earlier, known := checked[g.Guest]; {
-			case known && earlier.State == wire.Ineligible && g.State == wire.Ineligible: // Keep the host's reason.
+			if earlier, isRefused := refused[g.Guest]; isRefused && g.State == wire.Ineligible { // Keep the host's reason.
 				g.Why = earlier.Why
 				g.Common = earlier.Common
 				g.Remedy = earlier.Remedy
-			case !known && g.State == wire.Eligible:
+			}
+			if _, isChecked := v.checks[g.Guest]; !isChecked && g.State == wire.Eligible {
 				todo = append(todo, g)
 			}
 		}
@@ -66,8 +67,8 @@ func (v *Survey) Find(ctx context.Context, target string) (err error) {
 			return ctx.Err()
 		}
 		for _, g := range todo {
-			checked[g.Guest] = *g
 			if g.State == wire.Ineligible {
+				refused[g.Guest] = *g
 				request.Without = append(request.Without, g.Guest)
 			}
 		}
@@ -86,6 +87,7 @@ func (v *Survey) Find(ctx context.Context, target string) (err error) {
 
 // CheckListed checks the guests that the caller has put into All with their hosts, and marks those that cannot be protected.
 func (v *Survey) CheckListed(ctx context.Context) {
+	v.checks = map[string]wire.Protecting{}
 	v.checkWithHosts(ctx, v.Guests(wire.Eligible))
 	v.showNotes()
 }
@@ -112,9 +114,6 @@ func (v *Survey) checkWithHosts(ctx context.Context, guests []*wire.Protectable)
 		answers[i], errs[i] = v.Leader.Protect(ctx, request)
 		answered(false)
 	})
-	if v.checks == nil {
-		v.checks = map[string]wire.Protecting{}
-	}
 	for i, g := range guests {
 		v.checks[g.Guest] = answers[i]
 		switch answer := answers[i]; {
