@@ -100,10 +100,18 @@ func TestAResumedApplyMakesOnlyTheChangesThatWereShown(t *testing.T) {
 
 // busyHosts refuses the first requests for each guest, because another operation is using its disks.
 type busyHosts struct {
-	operation.Cluster
+	*operationtest.Protections
 	mu       sync.Mutex
 	refusals map[string]int
 	accepted []string
+}
+
+func (h *busyHosts) Configuration(ctx context.Context) (wire.Configuration, error) {
+	c, err := h.Protections.Configuration(ctx)
+	for i := range c.Guests {
+		c.Guests[i].Settings = &ft.PairSettings{}
+	}
+	return c, err
 }
 
 func (h *busyHosts) Power(_ context.Context, r wire.PowerRequest) (wire.PowerResponse, error) {
@@ -122,8 +130,8 @@ func TestOnlyTheRequestsForBusyGuestsAreRepeated(t *testing.T) {
 		const content = "guests:\n- {name: web, autostart: true}\n- {name: db, autostart: true}\n- {name: mail, autostart: true}"
 		on := func(name string) *operationtest.Guest { return operationtest.Protected(name, "host-a", "host-b") }
 		l := operationtest.NewLeader(on("web"), on("db"), on("mail"))
-		hosts := &busyHosts{refusals: map[string]int{"db": 3, "mail": math.MaxInt}}
-		operationtest.WithProtections(l).Cluster = hosts
+		hosts := &busyHosts{Protections: operationtest.WithProtections(l), refusals: map[string]int{"db": 3, "mail": math.MaxInt}}
+		l.Cluster = hosts
 		result := operationtest.Submit(t, l, goalOf(t, l, content)).AwaitEnd()
 		const want = "cluster.yaml:4: it is busy; the other changes were made"
 		if !slices.Equal(hosts.accepted, []string{"web", "db"}) || result.Error == nil || result.Error.Text != want {
