@@ -2,6 +2,7 @@ package apply_test
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -119,7 +120,8 @@ func (h *busyHosts) Power(_ context.Context, r wire.PowerRequest) (wire.PowerRes
 	defer h.mu.Unlock()
 	if h.refusals[r.Pair] > 0 {
 		h.refusals[r.Pair]--
-		return wire.PowerResponse{}, &ft.Fault{Code: ft.FaultRefused, Text: "it is busy", Refusal: &ft.Refusal{Code: ft.RefusedBusy}}
+		refusal := &ft.Refusal{Code: ft.RefusedBusy, Detail: "it is busy"}
+		return wire.PowerResponse{}, fmt.Errorf("%w: %w", &ft.Fault{Code: ft.FaultRefused, Text: r.Pair}, refusal)
 	}
 	h.accepted = append(h.accepted, r.Pair)
 	return wire.PowerResponse{}, nil
@@ -133,7 +135,7 @@ func TestOnlyTheRequestsForBusyGuestsAreRepeated(t *testing.T) {
 		hosts := &busyHosts{Protections: operationtest.WithProtections(l), refusals: map[string]int{"db": 3, "mail": math.MaxInt}}
 		l.Cluster = hosts
 		result := operationtest.Submit(t, l, goalOf(t, l, content)).AwaitEnd()
-		const want = "cluster.yaml:4: it is busy; the other changes were made"
+		const want = "cluster.yaml:4: mail: it is busy; the other changes were made"
 		if !slices.Equal(hosts.accepted, []string{"web", "db"}) || result.Error == nil || result.Error.Text != want {
 			t.Errorf("%v were changed, and the result is %s, want %q", hosts.accepted, operation.JSON(result), want)
 		}
