@@ -95,12 +95,14 @@ func (p *guestPlan) moveReplica(ctx context.Context, r *operation.Run) error {
 }
 
 func (p *guestPlan) followMove(ctx context.Context, r *operation.Run, plan string) error {
-	v, err := plans.Follow(ctx, p.leader, r, plan)
+	isOwn := func(m ft.Move) bool { return m.Pair == p.pair.Name }
+	v, err := plans.FollowPart(ctx, p.leader, r, plan, func(run ft.Run) ft.Run { // The copies of other guests may join the plan.
+		return plans.PartOf(run, slices.IndexFunc(run.Plan.Moves, isOwn))
+	})
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(v.Run.Plan.Moves, func(m ft.Move) bool { return m.Pair == p.pair.Name })
-	if result := v.Run.Moves[i]; result.Phase != ft.MoveDone {
+	if result := v.Run.Moves[0]; result.Phase != ft.MoveDone {
 		return exit.New(exit.Failed, fmt.Sprintf("%s did not get a replica on %s; %s", p.request.Guest, p.Spec.Host, result.Detail), "")
 	}
 	p.conclude(v.Run.Plan, fmt.Sprintf("%s has a replica on %s", p.request.Guest, p.Spec.Host))
