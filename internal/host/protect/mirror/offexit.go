@@ -15,11 +15,11 @@ import (
 
 // markChangedSinceExit replaces the stats of the images that were written after the guest's process had exited, so that a
 // shutdown record with these stats shows a change.
-func (d *Driver) markChangedSinceExit(ctx context.Context, uuid string, stats map[string]ft.FileStat) {
+func (d *Driver) markChangedSinceExit(ctx context.Context, uuid string, stop stopKind, stats map[string]ft.FileStat) {
 	all, _ := d.Relay.Guests(ctx) // Without an answer there is no evidence of a change.
 	i := slices.IndexFunc(all, func(g relay.Guest) bool { return g.UUID == uuid })
 	for file, stat := range stats {
-		if i >= 0 && isWrittenAfterExit(file, stat, all[i]) {
+		if i >= 0 && isWrittenAfterExit(file, stat, all[i], stop) {
 			stats[file] = shutdownrecord.Overwritten(stat)
 		}
 	}
@@ -27,11 +27,21 @@ func (d *Driver) markChangedSinceExit(ctx context.Context, uuid string, stats ma
 
 // isWrittenAfterExit reports whether the stat of an image proves a write after the exit of the process g. A block device has only
 // the kernel's count of written bytes, which the relay has watched since the exit, and which begins again at a boot.
-func isWrittenAfterExit(file string, stat ft.FileStat, g relay.Guest) bool {
+//
+// The clock of a file server may be slightly ahead. That is allowed for only after a crash, when a false alarm would prevent the
+// guest's failover. After any other stop it costs just a resync, and a script may write to the image at once.
+func isWrittenAfterExit(file string, stat ft.FileStat, g relay.Guest, stop stopKind) bool {
 	if stat.Device != "" {
 		return slices.Contains(g.Written, file) || g.BeforeBoot && stat.Bytes > 0
 	}
-	return !g.ExitedBy.IsZero() && stat.Modified > g.ExitedBy.Add(ownWritesMargin).UnixNano() // The clock of a file server may be slightly ahead.
+	if g.ExitedBy.IsZero() {
+		return false
+	}
+	lastOwnWrite := g.ExitedBy
+	if stop == afterCrash && g.Crashed { // afterCrash alone includes a clean shutdown that the agent has not seen.
+		lastOwnWrite = lastOwnWrite.Add(ownWritesMargin)
+	}
+	return stat.Modified > lastOwnWrite.UnixNano()
 }
 
 // RecordStopped gives a guest that has no process its shutdown record now, unless it has or needs none. It must precede anything

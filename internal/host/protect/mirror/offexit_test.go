@@ -9,7 +9,7 @@ import (
 )
 
 func TestIsWrittenAfterExit(t *testing.T) {
-	crash := relay.Guest{ExitedBy: time.Unix(100, 0)}
+	crash := relay.Guest{ExitedBy: time.Unix(100, 0), Crashed: true}
 	powerFailure := relay.Guest{ExitedBy: time.Unix(100, 0), BeforeBoot: true}
 	for _, tt := range []struct {
 		name string
@@ -26,7 +26,30 @@ func TestIsWrittenAfterExit(t *testing.T) {
 		{"another device that was written since the boot", ft.FileStat{Device: "boot/1", Bytes: 512}, powerFailure, true},
 		{"a device that the relay has seen written", ft.FileStat{Device: "boot/1", Bytes: 512}, relay.Guest{Written: []string{"/dev/web"}}, true},
 	} {
-		if got := isWrittenAfterExit("/dev/web", tt.stat, tt.exit); got != tt.want {
+		if got := isWrittenAfterExit("/dev/web", tt.stat, tt.exit, afterCrash); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestOnlyACrashAllowsForAClockThatIsAhead(t *testing.T) {
+	exitedBy := time.Unix(100, 0)
+	for _, tt := range []struct {
+		name      string
+		stop      stopKind
+		crashed   bool
+		afterExit time.Duration
+		want      bool
+	}{
+		{name: "the last write of a shutdown", stop: afterStop},
+		{name: "just after a shutdown", stop: afterStop, afterExit: time.Millisecond, want: true},
+		{name: "just after a shutdown that the agent has not seen", stop: afterCrash, afterExit: time.Millisecond, want: true},
+		{name: "just after virsh destroy has killed the process", stop: afterStop, crashed: true, afterExit: time.Millisecond, want: true},
+		{name: "just after a crash", stop: afterCrash, crashed: true, afterExit: time.Millisecond},
+	} {
+		stat := ft.FileStat{Modified: exitedBy.Add(tt.afterExit).UnixNano()}
+		exit := relay.Guest{ExitedBy: exitedBy, Crashed: tt.crashed}
+		if got := isWrittenAfterExit("web.qcow2", stat, exit, tt.stop); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}
 	}

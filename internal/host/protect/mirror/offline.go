@@ -219,7 +219,7 @@ func (d *Driver) recordImages(ctx context.Context, g ft.Guest, stop stopKind) {
 	record = shutdownrecord.Record{Role: ft.RolePrimary, Generation: g.Pair.Replication.Generation, Crashed: stop == afterCrash}
 	record.Files = d.ShutdownRecords.KnownFileStats(ctx, images)
 	maps.Copy(record.Files, d.ShutdownRecords.KnownFileStats(ctx, d.filesBelow(ctx, doc, def.Guest().Disks)))
-	d.markChangedSinceExit(ctx, g.UUID, record.Files)
+	d.markChangedSinceExit(ctx, g.UUID, stop, record.Files)
 	record.DefinitionDigests = ft.DefinitionDigests(memoryOf(d.Workers, g.UUID).sentDigests.Get())
 	d.recordingMu.Lock()
 	defer d.recordingMu.Unlock()
