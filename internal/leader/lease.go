@@ -235,7 +235,7 @@ func (c Claim) lastTakeover() time.Time {
 
 // ServedElsewhere returns a host other than holder.Host that reports the guest as active and not as a secondary, or an empty
 // string. It uses the reports because the ledger may not know that instance: the pair may have been failed over, unprotected
-// and protected again. The last report of a dead host is ignored if the guest is known to have left that host.
+// and protected again. It ignores an old primary that is known not to serve.
 func ServedElsewhere(v *ft.View, record ownership.Guest, holder ft.LeaseHolder) ft.HostID {
 	for i := range v.Hosts {
 		hv := &v.Hosts[i]
@@ -246,11 +246,20 @@ func ServedElsewhere(v *ft.View, record ownership.Guest, holder ft.LeaseHolder) 
 		if g == nil || !g.State.Active() || g.IsReplica() {
 			continue
 		}
-		if hv.State != ft.StateDead || !(reportedInstance{hv, g}).leftBehindIn(record) {
+		if !(reportedInstance{hv, g}).hasStoppedServing(record) {
 			return hv.Host
 		}
 	}
 	return ""
+}
+
+// hasStoppedServing reports whether an active domain is an old primary that the guest has left, and that is paused or on a dead
+// host. A paused one is terminated only once its successor serves (see Claim.mayRetire), so the successor must not wait for it.
+func (s reportedInstance) hasStoppedServing(record ownership.Guest) bool {
+	if isPausedPrimary(s.guest) && s.staleIn(record) && record.Lists(s.host.Host) {
+		return true
+	}
+	return s.host.State == ft.StateDead && s.leftBehindIn(record)
 }
 
 // leftBehindIn reports whether a copy is an old primary that the record of its guest lists as stale.

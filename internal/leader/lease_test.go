@@ -87,6 +87,45 @@ func TestServedElsewhere(t *testing.T) {
 	}
 }
 
+// The old process of a failover waits for the guest to run on its new host, so that start must not wait for the old process.
+func TestOnlyAPausedOldPrimaryLetsTheGuestStart(t *testing.T) {
+	holder := ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}
+	for _, tt := range []struct {
+		name  string
+		state ft.GuestState
+		copy  ownership.Copy
+		want  ft.HostID
+	}{
+		{name: "paused", state: ft.GuestPaused, copy: ownership.Copy{Host: "host-b", State: ownership.Stale}},
+		{name: "paused, with an ordered resync", state: ft.GuestPaused, copy: ownership.Copy{Host: "host-b", State: ownership.Behind}},
+		{name: "running", state: ft.GuestRunning, copy: ownership.Copy{Host: "host-b", State: ownership.Stale}, want: "host-b"},
+		{name: "it may have moved there", state: ft.GuestPaused, copy: ownership.Copy{Host: "host-b", State: ownership.MaybePrimary}, want: "host-b"},
+		{name: "the record does not list it", state: ft.GuestPaused, copy: ownership.Copy{Host: "host-c"}, want: "host-b"},
+	} {
+		old := ft.Guest{UUID: "u", State: tt.state}
+		asInstance(&old, ft.RolePrimary, 2)
+		v := ft.View{Hosts: []ft.HostView{{Host: "host-b", State: ft.StateAlive, Known: true, Guests: []ft.Guest{old}}}}
+		record := ownership.Guest{UUID: "u", Spec: ownership.Spec{Protected: true}, PrimaryHost: "host-a", Copies: []ownership.Copy{tt.copy}}
+		if got := ServedElsewhere(&v, record, holder); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestStatusDoesNotPromiseAStartThatARivalPrevents(t *testing.T) {
+	w := mirrorWorld(t, FailoverAuto)
+	w.primary(func(g *ft.Guest) { g.State, g.StartDue = ft.GuestShutOff, true })
+	if got := w.webLine(); got.Recovery != ft.RecoveryAutomatic {
+		t.Errorf("without a rival: got %q, want %q", got.Recovery, ft.RecoveryAutomatic)
+	}
+	w.putInstance("host-c", ft.RolePrimary, 3, mirrored, pausedGuest)
+	got := w.webLine()
+	if got.Recovery != ft.RecoveryBlocked {
+		t.Errorf("with a rival: got %q, want %q", got.Recovery, ft.RecoveryBlocked)
+	}
+	wantText(t, "the detail", got.Detail, "it is running on host-c")
+}
+
 func TestOnlyAHostWithTheGuestChangesItsRecord(t *testing.T) {
 	instance := func(pair string, r ft.Role) *ft.PairMetadata {
 		return &ft.PairMetadata{Name: pair, Role: r, Mechanism: ft.MechanismMirror}

@@ -156,7 +156,7 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 	pauseIsExpected := func() bool { return isBeingCopied || c.mayBePausedBySwitchover() || c.domain.guest.Saving }
 	switch {
 	case c.domain.guest.StartDue:
-		guest.Reason, guest.Recovery = fmt.Sprintf("it has not started since %s booted", guest.Host), ft.RecoveryAutomatic
+		c.describeDueStart()
 	case stop == ft.StopFoundOff:
 		guest.Reason, guest.Since = fmt.Sprintf("it was found off on %s, possibly after a power failure or a signal; no shutdown was observed", guest.Host), since
 	case stop == ft.StopCrashedInPause:
@@ -192,6 +192,16 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 		return
 	}
 	guest.State = ft.ServiceDown
+}
+
+// describeDueStart says whether a guest that should start with its host is going to.
+func (c *statusBuilder) describeDueStart() {
+	guest, a := &c.guestStatus, c.assessment
+	guest.Reason, guest.Recovery = fmt.Sprintf("it has not started since %s booted", guest.Host), ft.RecoveryAutomatic
+	holder := ft.LeaseHolder{Host: guest.Host, UUID: c.domain.guest.UUID}
+	if rival := ServedElsewhere(a.view, a.record.ownership, holder); rival != "" {
+		guest.Recovery, guest.Detail = ft.RecoveryBlocked, fmt.Sprintf("it is running on %s", rival)
+	}
 }
 
 // isAttachingSlowly reports whether a mirrored guest is still waiting for its replicas after startWindow. Its host reports no
