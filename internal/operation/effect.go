@@ -34,13 +34,21 @@ func (e *Effect) Log() Log {
 // Add appends steps.
 func (e *Effect) Add(steps ...Step) { e.Steps = append(e.Steps, steps...) }
 
-// ShowResultsAsText makes the effect's steps show their results only as text. See Log.TextOnly.
+// ShowResultsAsText makes the effect's steps show their results only as text. The command's machine-readable output then consists of its
+// final result.
 func (e *Effect) ShowResultsAsText() {
 	for i := range e.Steps {
 		do := e.Steps[i].Do
 		e.Steps[i].Do = func(ctx context.Context, r *Run) error {
-			defer func(log Log) { r.Log = log }(r.Log)
-			r.Log = r.TextOnly()
+			log := r.Log
+			defer func() { r.Log = log }()
+			r.Log = func(remark wire.Remark) {
+				if remark.Kind != wire.RemarkResult {
+					log(remark)
+				} else if remark.Text != "" {
+					log.Say("%s", remark.Text)
+				}
+			}
 			return do(ctx, r)
 		}
 	}

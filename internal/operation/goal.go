@@ -31,12 +31,6 @@ type Goal interface {
 // Surveyor is a goal whose plan may need the status of all guests, and not only that of the claimed ones.
 type Surveyor interface{ NeedsAllGuests() bool }
 
-// ReadsAllGuests reports whether the plan of a goal needs the status of all guests.
-func ReadsAllGuests(goal Goal) bool {
-	surveyor, isSurveyor := goal.(Surveyor)
-	return isSurveyor && surveyor.NeedsAllGuests()
-}
-
 // HostCloser is a goal that closes hosts, so that whoever cancels it must be told what becomes of them.
 type HostCloser interface {
 	// AfterCancel says in one line whether a cancellation reopens the hosts. stopsWork is as in ledger.TaskCancel.

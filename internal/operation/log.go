@@ -24,18 +24,6 @@ func Lines(say func(line string)) Log {
 	}
 }
 
-// TextOnly returns a Log that shows results only as text. The command's machine-readable output then consists of its final result.
-func (l Log) TextOnly() Log {
-	return func(remark wire.Remark) {
-		switch {
-		case remark.Kind != wire.RemarkResult:
-			l(remark)
-		case remark.Text != "":
-			l.Say("%s", remark.Text)
-		}
-	}
-}
-
 // Say shows one line.
 func (l Log) Say(format string, args ...any) {
 	l(wire.Remark{Kind: wire.RemarkSay, Text: fmt.Sprintf(format, args...)})

@@ -151,8 +151,8 @@ func Mirrored(pairs []ft.Pair) map[string]*ft.Pair {
 	return all
 }
 
-// OnlyUnprotected returns the guest without protection to which a name refers. If several have the name, the running one is meant.
-func OnlyUnprotected(status *ft.Status, name string) (ft.GuestStatus, error) {
+// onlyUnprotected returns the guest without protection to which a name refers. If several have the name, the running one is meant.
+func onlyUnprotected(status *ft.Status, name string) (ft.GuestStatus, error) {
 	found := slices.DeleteFunc(summary.Find(status, name), func(g *ft.GuestStatus) bool { return g.Pair != "" })
 	if running := slices.DeleteFunc(slices.Clone(found), func(g *ft.GuestStatus) bool { return g.State != ft.ServiceRunning }); len(running) > 0 {
 		found = running
@@ -178,5 +178,5 @@ func FindGuest(s *ft.Status, name string) (ft.GuestStatus, error) {
 	case err != nil && ft.CauseOf(err) != ft.CauseNoPair:
 		return ft.GuestStatus{}, err
 	}
-	return OnlyUnprotected(s, name)
+	return onlyUnprotected(s, name)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )
@@ -19,52 +20,34 @@ const (
 	recordsInterval = 5 * time.Second
 )
 
-type records struct {
-	done         []string
-	releasedHere map[string]bool // releasedHere has the keys of the guests that the run itself has released.
-	isUnstored   bool
-	storedAt     time.Time
+// Record makes a line the operation's latest result for a guest, and lists it among the things that the operation has done. It does not
+// show the line. For a line about no single guest, g is zero.
+func (r *Run) Record(g Guest, line string) {
+	r.done = append(slices.Clone(r.done[max(0, len(r.done)-doneMax+1):]), text.Line(line))
+	r.setResult(g, line, false)
 }
 
-func newRecords(task ledger.Task) records {
-	return records{done: task.Done, releasedHere: map[string]bool{}, storedAt: time.Now()}
-}
-
-// Record makes a line the operation's latest result for a guest, without showing it. For a line about no single guest, g is zero.
-func (r *Run) Record(g Guest, line string) { r.record(g, line, false) }
-
-// Done records a line as the result for a guest, and shows it.
+// Done is like Record, and shows the line.
 func (r *Run) Done(g Guest, line string) {
 	r.Record(g, line)
 	r.Say("%s", line)
 }
 
 // RecordFailure makes an error the operation's result for a guest, without showing it.
-func (r *Run) RecordFailure(g Guest, err error) { r.record(g, OneLine(err.Error()), true) }
+func (r *Run) RecordFailure(g Guest, err error) { r.setResult(g, OneLine(err.Error()), true) }
 
 // RecordIfNone makes a line the result for a guest that has none. The line does not count among the things that the operation has done.
 func (r *Run) RecordIfNone(g Guest, line string) {
-	result := wire.GuestResult{Guest: g.Name, UUID: g.UUID, Text: line}
-	if i := r.indexOfResult(g); i < 0 {
-		r.Saved.Results = append(r.Saved.Results, result)
-	} else if r.Saved.Results[i].Text == "" {
-		r.Saved.Results[i] = result
+	if r.Result(g) == nil {
+		r.setResult(g, line, false)
 	}
-}
-
-func (r *Run) record(g Guest, line string, failed bool) {
-	line = text.Line(line)
-	if !failed {
-		r.done = append(slices.Clone(r.done[max(0, len(r.done)-doneMax+1):]), line)
-	}
-	r.setResult(g, line, failed)
 }
 
 // RecordState is like Record, for a line that describes a guest rather than a step. An operation on several guests does not list it
 // among the things that it has done.
 func (r *Run) RecordState(g Guest, line string) {
 	if len(r.Saved.Results) > 1 {
-		r.setResult(g, text.Line(line), false)
+		r.setResult(g, line, false)
 		return
 	}
 	r.Record(g, line)
@@ -72,7 +55,7 @@ func (r *Run) RecordState(g Guest, line string) {
 
 func (r *Run) setResult(g Guest, line string, failed bool) {
 	r.isUnstored = true
-	result := wire.GuestResult{Guest: g.Name, UUID: g.UUID, Text: line, Failed: failed}
+	result := wire.GuestResult{Guest: g.Name, UUID: g.UUID, Text: text.Line(line), Failed: failed}
 	switch i := r.indexOfResult(g); {
 	case g == Guest{}:
 	case i >= 0:
@@ -85,8 +68,8 @@ func (r *Run) setResult(g Guest, line string, failed bool) {
 // Summarize replaces the lines that were recorded about the steps with one line, which the event about the operation's end then has too.
 // The results for the guests stay.
 func (r *Run) Summarize(line string) {
-	r.done = []string{text.Line(line)}
-	r.isUnstored = true
+	r.done = nil
+	r.Record(Guest{}, line)
 }
 
 // Update returns the update of the task that stores what the run has saved and recorded.
@@ -118,6 +101,24 @@ func (r *Run) MarkBegun(ctx context.Context, guests ...Guest) error {
 	err := r.Save(ctx)
 	if err != nil {
 		r.Saved.Begun = before
+	}
+	return err
+}
+
+// SendMarked calls MarkBegun, and then sends a request. It removes the mark again if the request has certainly begun nothing, so that
+// nobody completes the work after a cancellation. The mark of an earlier request stays.
+func (r *Run) SendMarked(ctx context.Context, g Guest, send func() error) error {
+	if r.HasBegun(g) {
+		return send()
+	}
+	before := r.Saved.Begun
+	if err := r.MarkBegun(ctx, g); err != nil {
+		return err
+	}
+	err := send()
+	if IsBusy(err) || IsWaitedFor(err) || ft.NotApplied(err) {
+		r.Saved.Begun = before
+		_ = r.Save(ctx) // With the mark, a new leader only assumes that the request may have had an effect.
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
@@ -52,14 +53,18 @@ type Run struct {
 	hasLetGo       bool        // hasLetGo is true once the clients were told of an interruption.
 	interruption   *exit.Error // interruption is the error that the last step has passed to IfInterrupted.
 	retriedBecause string      // retriedBecause is the last error that was shown before a retry.
-	records
+
+	done         []string        // done has the lines about the latest steps.
+	releasedHere map[string]bool // releasedHere has the keys of the guests that the run itself has released.
+	isUnstored   bool            // isUnstored is true if a result was recorded after storedAt.
+	storedAt     time.Time
 }
 
 // NewRun returns a run for the task of an executor. The caller may set further fields of its State.
 func NewRun(executor Executor, phase Phase, log Log) *Run {
 	task := executor.Task()
 	state := State{Phase: phase, AuditInfo: task.AuditInfo, IsUnwatched: task.Request != "", Saved: SavedBy(task)}
-	return &Run{State: state, Log: log, executor: executor, closed: map[string]bool{}, records: newRecords(task)}
+	return &Run{State: state, Log: log, executor: executor, closed: map[string]bool{}, done: task.Done, releasedHere: map[string]bool{}, storedAt: time.Now()}
 }
 
 // TaskID returns the ID of the operation. It is empty in a preview.
@@ -155,8 +160,8 @@ func (r *Run) MayBegin(g Guest) bool {
 
 // hasLost reports whether newer requests have taken all guests of a step.
 func (r *Run) hasLost(step *Step) bool {
-	isLost := func(g Guest) bool { return !r.Holds(g) && !r.releasedHere[g.Key()] }
-	return len(step.Guests) > 0 && !slices.ContainsFunc(step.Guests, func(g Guest) bool { return !isLost(g) })
+	isOwn := func(g Guest) bool { return r.Holds(g) || r.releasedHere[g.Key()] }
+	return len(step.Guests) > 0 && !slices.ContainsFunc(step.Guests, isOwn)
 }
 
 // endStep deals with the result of the current step.

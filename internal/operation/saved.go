@@ -42,13 +42,3 @@ type SharedSwitch struct {
 	SecondaryHost ft.HostID `json:"secondary_host"`
 	Prefer        bool      `json:"prefer,omitempty"`
 }
-
-// SavedAtAdmission returns what a task has saved when it is admitted with an effect. Each guest has an empty result, so that the
-// operation names its guests even after its end.
-func SavedAtAdmission(goal Goal, e Effect) Saved {
-	saved := Saved{Confirmed: e.Harms()}
-	for _, g := range goal.Claimed().Guests {
-		saved.Results = append(saved.Results, wire.GuestResult{Guest: g.Name, UUID: g.UUID})
-	}
-	return saved
-}

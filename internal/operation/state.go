@@ -61,6 +61,9 @@ func (s *State) IsWithdrawn() bool {
 	return s.Cancel != nil && s.Cancel.Cause == ft.CauseCancelled && !s.IsInterrupted()
 }
 
+// IsUnattended reports whether the operation is running, and no operator may be there to repeat its command.
+func (s *State) IsUnattended() bool { return s.Phase == Running && (s.IsResumed || s.IsUnwatched) }
+
 // resumeWithin is for how long after its request a new leader still begins work that the operator may no longer expect.
 const resumeWithin = 10 * time.Minute
 
@@ -105,7 +108,7 @@ func (s *State) Find(g Guest) (ft.GuestStatus, *ft.PairStatus, error) {
 			return *other, PairOf(s.Status, other.Pair), nil
 		}
 	}
-	found, err := OnlyUnprotected(&s.Status, cmp.Or(g.UUID, g.Name))
+	found, err := onlyUnprotected(&s.Status, cmp.Or(g.UUID, g.Name))
 	if ft.CauseOf(err) == ft.CauseNotFound {
 		err = &ft.Fault{Code: ft.FaultFailed, Text: g.Name + " was deleted, or its host is lost", Hint: "see ftctl guests"}
 	}

@@ -147,7 +147,7 @@ func (r *Run) Try(ctx context.Context, attempt func() error) error {
 		limit := time.Duration(0)
 		if again, isAgain := errors.AsType[*againError](err); isAgain {
 			limit, err = again.limit, again.error
-		} else if r.retriesUnasked(err) {
+		} else if err != nil && r.IsUnattended() && IsTemporary(err) {
 			limit = unwatchedRetryFor
 			r.sayRetrying(err)
 		}
@@ -163,11 +163,6 @@ func (r *Run) Try(ctx context.Context, attempt func() error) error {
 		}
 		_ = r.Refresh(ctx) // With the old state, the attempt fails in the same way.
 	}
-}
-
-func (r *Run) retriesUnasked(err error) bool {
-	isUnattended := r.Phase == Running && (r.IsResumed || r.IsUnwatched)
-	return err != nil && isUnattended && IsTemporary(err)
 }
 
 func (r *Run) sayRetrying(err error) {

@@ -108,17 +108,18 @@ func (s *Service) check(ctx context.Context, r Request, task *ledger.Task) (chan
 	if err := run.Refresh(ctx); err != nil {
 		return false, err
 	}
-	if err := s.checkNames(ctx, run.Status, namedGuests(r.Goal)...); err != nil {
-		return false, err
-	}
-	if err := s.checkNameOfCopy(ctx, run.Status, r.Goal); err != nil {
+	if err := s.checkNames(ctx, run.Status, r.Goal); err != nil {
 		return false, err
 	}
 	effect, err := run.Plan(ctx, goals.Planner(r.Goal, s.Cluster))
 	if err == nil {
 		err = operation.CheckConfirmed(effect.Harms(), r.Confirmed)
 	}
-	task.State = operation.JSON(operation.SavedAtAdmission(r.Goal, effect))
+	saved := operation.Saved{Confirmed: effect.Harms()}
+	for _, g := range r.Goal.Claimed().Guests { // The empty results let the operation name its guests even after its end.
+		saved.Results = append(saved.Results, wire.GuestResult{Guest: g.Name, UUID: g.UUID})
+	}
+	task.State = operation.JSON(saved)
 	return len(effect.Steps) > 0, err
 }
 

@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
@@ -22,11 +21,6 @@ func isAutomatic(task ledger.Task) bool { return task.By == ft.RuleBy || task.By
 func (s *Service) admitAutomatic(ctx context.Context, goal operation.Goal, by string) error {
 	_, _, err := s.Admit(api.As(ctx, by, operation.RoleToSubmit(goal.Action())), Request{Goal: goal, AuditInfo: ft.AuditInfo{By: by}})
 	return err
-}
-
-// conflictsWith reports whether an operation of this kind must not run beside one of another action.
-func (a action) conflictsWith(other string) bool {
-	return slices.Contains(a.replaces, other) || slices.Contains(a.waitsFor, other) || slices.Contains(a.refusedDuring, other)
 }
 
 // ProtectByRule implements control.Operations.

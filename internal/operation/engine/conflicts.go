@@ -15,17 +15,27 @@ type action struct {
 	// These lists name the actions of running operations that claim the same guest or host. The new operation runs beside
 	// those that no list names.
 	replaces, waitsFor, refusedDuring []string
-	// takesOver also replaces an operation whose step can no longer be stopped, because its own steps deal with that work.
-	takesOver bool
-	// overrides replaces such an operation too, but lets it complete the step that it needs to leave its guests protected.
-	overrides bool
-	// letsFinish replaces such an operation after that step, which is brief. The newest request for a guest's protection always counts.
-	letsFinish bool
+	// precedence says what happens if an operation that is to be replaced is in a step that can no longer be stopped.
+	precedence precedence
 	// atOnce limits how many operations of this action run at the same time. 0 is no limit.
 	atOnce int
 	// expires is true if a new leader does not resume an old operation. See operation.State.HasExpired.
 	expires bool
 }
+
+// precedence is how far a new operation prevails over a step that can no longer be stopped. A higher value prevails further.
+type precedence int
+
+const (
+	// isRefused refuses the new operation.
+	isRefused precedence = iota
+	// letsFinish begins after the step, which is brief. The newest request for a guest's protection always counts.
+	letsFinish
+	// overrides waits only for a step that the old operation needs to leave its guests protected.
+	overrides
+	// takesOver waits for no step, because its own steps deal with that work.
+	takesOver
+)
 
 var (
 	protecting = operation.Protecting
@@ -42,18 +52,18 @@ var (
 
 // actions is the table of operations and their conflicts. A failover, a stop or a shutdown is never delayed or refused by another operation.
 var actions = map[string]action{
-	operation.ActionProtect:    {needsGuests: true, replaces: protecting, letsFinish: true, refusedDuring: holding, atOnce: 8},
-	operation.ActionProtectAll: {replaces: protecting, letsFinish: true, refusedDuring: holding},
-	operation.ActionApply:      {replaces: protecting, letsFinish: true, refusedDuring: holding},
-	operation.ActionUnprotect:  {needsGuests: true, replaces: protecting, letsFinish: true, refusedDuring: holding, atOnce: 8},
-	operation.ActionStart:      {needsGuests: true, replaces: powering, atOnce: 16, takesOver: true, expires: true},
-	operation.ActionStop:       {needsGuests: true, replaces: powering, takesOver: true, expires: true},
+	operation.ActionProtect:    {needsGuests: true, replaces: protecting, precedence: letsFinish, refusedDuring: holding, atOnce: 8},
+	operation.ActionProtectAll: {replaces: protecting, precedence: letsFinish, refusedDuring: holding},
+	operation.ActionApply:      {replaces: protecting, precedence: letsFinish, refusedDuring: holding},
+	operation.ActionUnprotect:  {needsGuests: true, replaces: protecting, precedence: letsFinish, refusedDuring: holding, atOnce: 8},
+	operation.ActionStart:      {needsGuests: true, replaces: powering, atOnce: 16, precedence: takesOver, expires: true},
+	operation.ActionStop:       {needsGuests: true, replaces: powering, precedence: takesOver, expires: true},
 	operation.ActionReboot:     {needsGuests: true, refusedDuring: []string{operation.ActionStop, operation.ActionRestore}, expires: true},
-	operation.ActionFailover:   {needsGuests: true, replaces: []string{operation.ActionFailover}, takesOver: true, expires: true},
+	operation.ActionFailover:   {needsGuests: true, replaces: []string{operation.ActionFailover}, precedence: takesOver, expires: true},
 	operation.ActionSwitchover: {needsGuests: true, waitsFor: beforeMoves, refusedDuring: blockingOr(operation.ActionSwitchover, operation.ActionFailback), atOnce: 4},
 	operation.ActionFailback:   {needsGuests: true, replaces: []string{operation.ActionFailback}, waitsFor: beforeMoves, refusedDuring: blockingOr(operation.ActionSwitchover)},
 	operation.ActionRebalance:  {waitsFor: []string{operation.ActionSwitchover, operation.ActionFailback, operation.ActionResize}, refusedDuring: blockingOr(operation.ActionRebalance)},
-	operation.ActionShutdown:   {needsGuests: true, replaces: movingOr(operation.ActionMaintain, operation.ActionShutdown), overrides: true, expires: true},
+	operation.ActionShutdown:   {needsGuests: true, replaces: movingOr(operation.ActionMaintain, operation.ActionShutdown), precedence: overrides, expires: true},
 	operation.ActionDrain:      {waitsFor: movingOr(operation.ActionShutdown, operation.ActionResize), refusedDuring: []string{operation.ActionMaintain, operation.ActionRestore}},
 	operation.ActionMaintain:   {replaces: []string{operation.ActionMaintain}, waitsFor: movingOr(operation.ActionShutdown, operation.ActionResize, operation.ActionRestore)},
 	operation.ActionResize:     {needsGuests: true, waitsFor: []string{operation.ActionSwitchover}, refusedDuring: []string{operation.ActionResize, operation.ActionRestore}},
@@ -62,17 +72,22 @@ var actions = map[string]action{
 	operation.ActionTakePoint:  {needsGuests: true, refusedDuring: []string{operation.ActionTakePoint}, atOnce: 8},
 	operation.ActionRestore:    {needsGuests: true, replaces: []string{operation.ActionRestore}, waitsFor: []string{operation.ActionEndRestore}, refusedDuring: movingOr(operation.ActionMaintain, operation.ActionShutdown, operation.ActionUnprotect, operation.ActionResize)},
 	operation.ActionRehearse:   {needsGuests: true, waitsFor: []string{operation.ActionEndRestore}, refusedDuring: []string{operation.ActionRehearse}},
-	operation.ActionEndRestore: {needsGuests: true, replaces: restoring, takesOver: true, expires: true},
+	operation.ActionEndRestore: {needsGuests: true, replaces: restoring, precedence: takesOver, expires: true},
 }
 
 func movingOr(others ...string) []string { return slices.Concat(moving, others) }
 
 func blockingOr(others ...string) []string { return slices.Concat(blockingMoves, others) }
 
-// endsWatchOf reports whether a cancelled operation leaves a step of some kind unwatched, because one of this kind waits for its end.
-func (a action) endsWatchOf(kind operation.Kind) bool {
-	isOverridden := a.overrides && kind != operation.Closing
-	return kind.CanBeStopped() || a.takesOver || isOverridden
+// endsWatchOf reports whether a cancelled operation leaves a step of some kind unwatched, because one with this precedence waits for its end.
+func (p precedence) endsWatchOf(kind operation.Kind) bool {
+	isOverridden := p == overrides && kind != operation.Closing
+	return kind.CanBeStopped() || p == takesOver || isOverridden
+}
+
+// conflictsWith reports whether an operation of this kind must not run beside one of another action.
+func (a action) conflictsWith(other string) bool {
+	return slices.Contains(a.replaces, other) || slices.Contains(a.waitsFor, other) || slices.Contains(a.refusedDuring, other)
 }
 
 // heldGuests returns the guests that a running task still claims.
@@ -147,15 +162,14 @@ func replacement(task, older ledger.Task) []ledger.Task {
 // that is being cancelled, whose last step could otherwise undo its work.
 func mustWaitFor(task, older ledger.Task) bool {
 	kind := actions[task.Action]
-	conflicts := slices.Contains(kind.replaces, older.Action) || slices.Contains(kind.refusedDuring, older.Action)
-	waits := slices.Contains(kind.waitsFor, older.Action) || conflicts && older.Cancel != nil
+	waits := slices.Contains(kind.waitsFor, older.Action) || older.Cancel != nil && kind.conflictsWith(older.Action)
 	return waits && overlap(task, older)
 }
 
 // checkReplaceable refuses a task that would replace an operation in the middle of a step that can no longer be stopped.
 func (s *Service) checkReplaceable(task ledger.Task, all []ledger.Task) error {
 	kind := actions[task.Action]
-	if kind.takesOver || kind.overrides || kind.letsFinish {
+	if kind.precedence != isRefused {
 		return nil
 	}
 	for _, other := range all {

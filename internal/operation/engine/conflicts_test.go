@@ -101,7 +101,7 @@ func TestNoOperationDelaysAFailoverAStopOrAShutdown(t *testing.T) {
 // A guest on shared storage would stay unprotected if its switch left the last step to the shutdown.
 func TestAShutdownWaitsOnlyForAClosingStep(t *testing.T) {
 	for _, kind := range []operation.Kind{operation.Stoppable, operation.Final, operation.UnderWay, operation.Closing} {
-		if got, want := actions[operation.ActionShutdown].endsWatchOf(kind), kind != operation.Closing; got != want {
+		if got, want := actions[operation.ActionShutdown].precedence.endsWatchOf(kind), kind != operation.Closing; got != want {
 			t.Errorf("a step of kind %d is left unwatched: got %t, want %t", kind, got, want)
 		}
 	}

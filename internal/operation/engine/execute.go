@@ -46,8 +46,8 @@ type execution struct {
 	// changed has a buffer of one, and wakes the run.
 	changed chan struct{}
 	step    atomic.Pointer[operation.Step] // step is nil between steps.
-	// successor is the kind of a newer task that waits for this cancelled one, or nil.
-	successor     atomic.Pointer[action]
+	// successor is the highest precedence of the newer tasks that wait for this cancelled one. It is nil if none waits.
+	successor     atomic.Pointer[precedence]
 	isWindingDown atomic.Bool               // isWindingDown is set once the run of a cancelled task only waits for its work.
 	endedAt       atomic.Pointer[time.Time] // endedAt is nil while the goroutine runs.
 }
@@ -60,9 +60,10 @@ func (e *execution) finishing() string {
 	return ""
 }
 
-func (e *execution) wake() {
+// signal wakes whoever waits on a channel with a buffer of one. It does not block.
+func signal(wake chan struct{}) {
 	select {
-	case e.changed <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }
@@ -104,7 +105,7 @@ func (s *Service) schedule(ctx context.Context, goroutines *sync.WaitGroup) {
 			e.hasBegun.CompareAndSwap(false, task.Term != term && blocker < 0)
 			e.successor.Store(successorOf(task, running))
 			e.closeTurn()
-			e.wake()
+			signal(e.changed)
 		case e.hasBegun.Load(), limit > 0 && begun[task.Action] >= limit && !isAutomatic(task):
 		case blocker < 0:
 			begun[task.Action]++
@@ -123,16 +124,16 @@ func (s *Service) sayWaiting(e *execution, blocker ledger.Task) {
 	}
 }
 
-// successorOf returns the kind of a task that waits for a cancelled one, or nil. One that takes the work over comes first.
-func successorOf(cancelled ledger.Task, running []ledger.Task) (successor *action) {
+// successorOf returns the value of execution.successor for a cancelled task.
+func successorOf(cancelled ledger.Task, running []ledger.Task) (highest *precedence) {
 	for _, task := range running {
-		kind := actions[task.Action]
+		p := actions[task.Action].precedence
 		waits := task.Cancel == nil && mustWaitFor(task, cancelled)
-		if waits && (successor == nil || kind.takesOver) {
-			successor = &kind
+		if waits && (highest == nil || p > *highest) {
+			highest = &p
 		}
 	}
-	return successor
+	return highest
 }
 
 // forgetOld abandons the work of earlier terms, and forgets the executions that are no longer needed.
@@ -161,7 +162,7 @@ func (s *Service) start(ctx context.Context, goroutines *sync.WaitGroup, task le
 		defer abandon()
 		s.execute(leading, e, task)
 		e.endedAt.Store(new(time.Now()))
-		s.wakeRunner()
+		signal(s.wake)
 	})
 	return e
 }
@@ -256,8 +257,7 @@ const deletionReportTimeout = 5 * time.Second
 func explainInputFault(ctx context.Context, r *operation.Run, goal operation.Goal, err error) error {
 	guests := goal.Claimed().Guests
 	isAboutOneGuest := len(guests) == 1 && !slices.Contains(restoring, goal.Action())
-	isUnattended := r.IsResumed || r.IsUnwatched
-	if !ft.HasCode(err, ft.FaultInput) || !isAboutOneGuest || !isUnattended {
+	if !ft.HasCode(err, ft.FaultInput) || !isAboutOneGuest || !r.IsUnattended() {
 		return err
 	}
 	var findErr error
@@ -273,9 +273,6 @@ func explainInputFault(ctx context.Context, r *operation.Run, goal operation.Goa
 
 // goalOf returns the goal of a stored task.
 func goalOf(task ledger.Task) (operation.Goal, error) {
-	if task.Goal == "" {
-		return nil, &ft.Fault{Code: ft.FaultFailed, Text: "the task was not resumed, because the leader was upgraded", Hint: "check the guest, and repeat the request"}
-	}
 	return decodeGoal(task.Action, []byte(task.Goal))
 }
 

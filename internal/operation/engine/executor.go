@@ -22,7 +22,8 @@ type executor struct {
 }
 
 func (s *Service) newExecutor(e *execution, task ledger.Task, goal operation.Goal) *executor {
-	return &executor{service: s, execution: e, task: task, readsAll: operation.ReadsAllGuests(goal)}
+	surveyor, isSurveyor := goal.(operation.Surveyor)
+	return &executor{service: s, execution: e, task: task, readsAll: isSurveyor && surveyor.NeedsAllGuests(), stopWatching: func() {}}
 }
 
 // newRun returns a run on the leader.
@@ -34,9 +35,7 @@ func (x *executor) newRun(phase operation.Phase, log operation.Log) *operation.R
 
 // watchClaims has the execution woken whenever one of the guests changes that the task claims now.
 func (x *executor) watchClaims() {
-	if x.stopWatching != nil {
-		x.stopWatching()
-	}
+	x.stopWatching()
 	x.stopWatching = x.service.leader.WatchGuests(x.task.Claims, x.execution.changed)
 }
 

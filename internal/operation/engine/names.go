@@ -16,8 +16,20 @@ import (
 // nameQueryTimeout limits the wait for the hosts. A host that counts as alive, but does not answer, delays no request for longer.
 const nameQueryTimeout = 500 * time.Millisecond
 
-// checkNames returns an error if one of the guests has been renamed.
-func (s *Service) checkNames(ctx context.Context, status ft.Status, guests ...operation.Guest) error {
+// copyNamer is a goal for which the operator may have typed the name of a stale copy. The host is empty otherwise.
+type copyNamer interface {
+	NamedCopy() (operation.Guest, ft.HostID)
+}
+
+// checkNames returns an error if a guest or a stale copy whose name the operator has typed has been renamed.
+func (s *Service) checkNames(ctx context.Context, status ft.Status, goal operation.Goal) error {
+	asking, cancel := context.WithTimeout(ctx, nameQueryTimeout)
+	defer cancel()
+	if namer, namesCopies := goal.(copyNamer); namesCopies {
+		named, host := namer.NamedCopy()
+		return s.checkNameOn(asking, status, host, named)
+	}
+	guests := namedGuests(goal)
 	isMissing := func(g operation.Guest) bool {
 		return g.UUID != "" && operation.GuestWithUUID(status, g.UUID).UUID == ""
 	}
@@ -26,13 +38,11 @@ func (s *Service) checkNames(ctx context.Context, status ft.Status, guests ...op
 			status = wider
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, nameQueryTimeout)
-	defer cancel()
 	errs := make([]error, len(guests))
 	operation.InParallel(len(guests), func(i int) {
 		reported := operation.GuestWithUUID(status, guests[i].UUID)
 		if reported.Kind != ft.MechanismReplicated.String() { // A replicated pair has its own name.
-			errs[i] = s.checkNameOn(ctx, status, reported.Host, guests[i])
+			errs[i] = s.checkNameOn(asking, status, reported.Host, guests[i])
 		}
 	})
 	return cmp.Or(errs...)
@@ -46,8 +56,6 @@ func (s *Service) checkNameOn(ctx context.Context, status ft.Status, host ft.Hos
 	if named.UUID == "" || !canAnswer {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, nameQueryTimeout)
-	defer cancel()
 	if g, err := s.ReadGuest(ctx, host, named.UUID); err == nil && g.Name != named.Name {
 		return operation.ChangedSince("%s has been renamed to %s", named.Name, g.Name)
 	}
@@ -63,19 +71,4 @@ func namedGuests(goal operation.Goal) []operation.Guest {
 		return scope.Guests
 	}
 	return nil
-}
-
-// copyNamer is a goal for which the operator may have typed the name of a stale copy. The host is empty otherwise.
-type copyNamer interface {
-	NamedCopy() (operation.Guest, ft.HostID)
-}
-
-// checkNameOfCopy returns an error if the stale copy that a goal names has been renamed on its host.
-func (s *Service) checkNameOfCopy(ctx context.Context, status ft.Status, goal operation.Goal) error {
-	namer, namesCopies := goal.(copyNamer)
-	if !namesCopies {
-		return nil
-	}
-	named, host := namer.NamedCopy()
-	return s.checkNameOn(ctx, status, host, named)
 }

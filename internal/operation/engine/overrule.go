@@ -67,11 +67,11 @@ func (s *Service) describeDrains(ctx context.Context, r wire.Operation, updates 
 
 // cancelAndOperate stores the updates of undoneBy, and then passes the request on.
 func (o overruling) cancelAndOperate(ctx context.Context, r wire.Operation, updates []ledger.Task) (wire.OperationResponse, error) {
-	if len(updates) > 0 && api.IsDryRun(ctx) {
-		return wire.OperationResponse{Changed: true, Target: r.Target, Text: describeCancelled(updates, "would be")}, nil
-	}
 	if len(updates) == 0 {
 		return o.Backend.Operate(ctx, r)
+	}
+	if api.IsDryRun(ctx) {
+		return wire.OperationResponse{Changed: true, Target: r.Target, Text: describeCancelled(updates, "would be")}, nil
 	}
 	if err := o.service.store(ctx, updates...); err != nil {
 		return wire.OperationResponse{}, err
@@ -113,7 +113,7 @@ func describeCancelled(tasks []ledger.Task, verb string) string {
 // undoneBy returns the updates that cancel the tasks whose work a request to cancel, or to end a drain, undoes.
 func (s *Service) undoneBy(ctx context.Context, r wire.Operation) (updates []ledger.Task, err error) {
 	all, err := s.Tasks()
-	active := slices.DeleteFunc(slices.Clone(all), func(t ledger.Task) bool { return !t.Running() || t.Cancel != nil || t.Goal == "" })
+	active := slices.DeleteFunc(slices.Clone(all), func(t ledger.Task) bool { return !t.Running() || t.Cancel != nil })
 	if len(active) == 0 {
 		return nil, err
 	}

@@ -67,32 +67,20 @@ func (s *Service) Tasks() ([]ledger.Task, error) { return s.leader.Tasks() }
 // Task returns the task with an ID.
 func (s *Service) Task(id string) (ledger.Task, error) {
 	all, err := s.Tasks()
-	if i := indexOf(all, id); i >= 0 {
+	if i := slices.IndexFunc(all, func(t ledger.Task) bool { return t.ID == id }); i >= 0 {
 		return all[i], nil
 	}
 	notFound := &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNotFound, NotApplied: true, Text: fmt.Sprintf("there is no operation %q, or it ended too long ago", id)}
 	return ledger.Task{}, cmp.Or(err, error(notFound))
 }
 
-func indexOf(tasks []ledger.Task, id string) int {
-	return slices.IndexFunc(tasks, func(t ledger.Task) bool { return t.ID == id })
-}
-
 // store adds or updates tasks. The entry is committed or lost when it returns, even if ctx ends.
 func (s *Service) store(ctx context.Context, tasks ...ledger.Task) error {
-	defer s.wakeRunner()
+	defer signal(s.wake)
 	if _, err := s.leader.Tasks(); err != nil {
 		return err
 	}
 	return s.leader.StoreTasks(context.WithoutCancel(ctx), tasks...)
-}
-
-// wakeRunner makes Run look at the tasks soon. It does not block.
-func (s *Service) wakeRunner() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
 }
 
 // execution returns this host's execution of a task, or nil if it has none.
@@ -154,7 +142,6 @@ func (s *Service) WatchOperation(ctx context.Context, r wire.OperationWatch) (wi
 	}
 	waiting, cancel := context.WithTimeout(ctx, min(time.Duration(r.WaitMS)*time.Millisecond, watchWaitMax))
 	defer cancel()
-	hasWaitedEnough := func() bool { return waiting.Err() != nil }
 	for {
 		task, err := s.Task(r.ID)
 		if err != nil {
@@ -166,7 +153,7 @@ func (s *Service) WatchOperation(ctx context.Context, r wire.OperationWatch) (wi
 			return update, nil
 		}
 		update.IsSilent = !task.Running()
-		if update.IsSilent || hasWaitedEnough() {
+		if update.IsSilent || waiting.Err() != nil {
 			return update, nil // The client asks again.
 		}
 		_ = clock.Sleep(waiting, pollLocal) // The next round checks waiting.
