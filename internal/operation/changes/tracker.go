@@ -14,8 +14,8 @@ import (
 // Tracker wraps a Cluster and records whether a request has changed something. The result determines the exit code and
 // the key "changed" in a command's JSON output.
 //
-// Commands skip most requests that would change nothing. For the remaining requests, the tracker checks the response, or the
-// state before the request. If it cannot tell, it counts the request as a change.
+// Commands skip most requests that would change nothing. For the remaining requests, the tracker checks the response.
+// If it cannot tell, it counts the request as a change. It never reads the status, which is expensive on the leader.
 type Tracker struct {
 	operation.Cluster
 	NoteChange func()
@@ -31,49 +31,10 @@ func (t Tracker) CountChange(ctx context.Context, isChange bool, err error) erro
 	return err
 }
 
-// pairBefore returns the status of a pair before a request is sent. It returns nil in a dry run, if the pair does not exist, or if
-// the status cannot be read.
-func (t Tracker) pairBefore(ctx context.Context, name string) *ft.PairStatus {
-	// StopDryRun returns an error only in a dry run.
-	if api.IsDryRun(ctx) {
-		return nil
-	}
-	s, err := t.Status(ctx)
-	if err != nil {
-		return nil
-	}
-	p, _ := operation.Lookup(s, name) // The request itself reports a wrong name.
-	return p
-}
-
-// Protect creates a pair, or changes the start order of an existing pair. Requesting the current start order is not a change.
+// Protect implements operation.Cluster. Its callers send a start order only if it differs.
 func (t Tracker) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
-	// The request only asks whether the guest could be protected.
-	if r.Check {
-		return t.Cluster.Protect(ctx, r)
-	}
-	var before *ft.PairStatus
-	if r.Start != (wire.StartSpec{}) {
-		before = t.pairBefore(ctx, r.Guest)
-	}
 	answer, err := t.Cluster.Protect(ctx, r)
-	return answer, t.CountChange(ctx, !hasStartOrder(before, answer.Start), err)
-}
-
-func hasStartOrder(p *ft.PairStatus, order ft.StartOrder) bool {
-	if p == nil || p.Protection == nil {
-		return false
-	}
-	return p.Protection.Start.Priority == order.Priority && slices.Equal(p.Protection.Start.After, order.After)
-}
-
-// Suspend suspends or resumes the mirroring of a guest. The request is a change unless the mirroring was active before it, and
-// still is.
-func (t Tracker) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error) {
-	before := t.pairBefore(ctx, r.Pair)
-	wasSuspended := before == nil || before.Suspended()
-	answer, err := t.Cluster.Suspend(ctx, r)
-	return answer, t.CountChange(ctx, wasSuspended || !answer.Until.IsZero(), err)
+	return answer, t.CountChange(ctx, !r.Check, err)
 }
 
 // Transfer moves the leadership to another voter. The request is a change if a new Raft term has begun.
@@ -182,6 +143,23 @@ func (t Tracker) ChangeVoters(ctx context.Context, r wire.VotersChange) (wire.Vo
 // Apply implements operation.Cluster.
 func (t Tracker) Apply(ctx context.Context, plan string, r wire.ApplyRequest) error {
 	return t.CountChange(ctx, true, t.Cluster.Apply(ctx, plan, r))
+}
+
+// ChangeGuests implements operation.Cluster. Its callers send only values that differ.
+func (t Tracker) ChangeGuests(ctx context.Context, r wire.GuestChanges) (wire.GuestsChanged, error) {
+	answer, err := t.Cluster.ChangeGuests(ctx, r)
+	isMade := func(result wire.GuestChanged) bool { return result.Fault == nil }
+	return answer, t.CountChange(ctx, slices.ContainsFunc(answer.Results, isMade), err)
+}
+
+// SetPair implements operation.Cluster.
+func (t Tracker) SetPair(ctx context.Context, set wire.PairSet) error {
+	return t.CountChange(ctx, true, t.Cluster.SetPair(ctx, set))
+}
+
+// SetGroup implements operation.Cluster.
+func (t Tracker) SetGroup(ctx context.Context, set ft.GroupSet) error {
+	return t.CountChange(ctx, true, t.Cluster.SetGroup(ctx, set))
 }
 
 // UnsetPair implements operation.Cluster.
