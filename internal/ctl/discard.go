@@ -75,13 +75,10 @@ func (a *app) discard(ctx context.Context, cl Cluster, args []string) error {
 	return a.Result(staleCopy, description+" was deleted"+phrase.ExceptKeptImages(staleCopy))
 }
 
-// staleCopyNamed returns the stale copy on host that has the given name or UUID. There is at most one, because libvirt requires
-// both to be unique on a host.
+// staleCopyNamed returns the stale copy on host that has the given name or UUID.
 func staleCopyNamed(s *ft.Status, name string, host ft.HostID) (ft.StaleCopy, error) {
-	for _, staleCopy := range s.StaleCopies {
-		if staleCopy.Host == host && (staleCopy.Name == name || staleCopy.UUID == name) {
-			return staleCopy, nil
-		}
+	if found := disk.FindCopy(s, name, host); found != nil {
+		return *found, nil
 	}
 	hint := "ftctl status lists the stale copies"
 	if deleted := deletedNamed(s, name); deleted != nil {

@@ -48,17 +48,14 @@ func (a *app) startCommand() *cobra.Command {
 	return a.setOperationAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
 		// The guests of --all have run together before.
 		goal := &power.Power{Do: wire.PowerStart, Overcommit: *overcommit || all, Wait: power.StartTimeout}
-		if len(args) != 1 {
-			if *force || *outdated {
-				return usage(c, "--force and --outdated apply to a single guest")
-			}
-			return a.powerMany(ctx, cl, args, goal)
+		if len(args) != 1 && (*force || *outdated) {
+			return usage(c, "--force and --outdated apply to a single guest")
 		}
 		r, err := a.preview(ctx, cl)
 		if err != nil {
 			return err
 		}
-		if err = a.power(ctx, cl, r, args[0], goal); ft.CauseOf(err) != ft.CauseNoPrimaryHost {
+		if err = a.power(ctx, cl, r, args, goal); goal.Several || ft.CauseOf(err) != ft.CauseNoPrimaryHost {
 			return err
 		}
 		a.Say("%v, so only a failover can start it.", err)
@@ -98,14 +95,11 @@ func (a *app) stopCommand() *cobra.Command {
 		if *force {
 			goal.Do = wire.PowerDestroy
 		}
-		if len(args) != 1 {
-			return a.powerMany(ctx, cl, args, goal)
-		}
 		r, err := a.preview(ctx, cl)
 		if err != nil {
 			return err
 		}
-		return a.power(ctx, cl, r, args[0], goal)
+		return a.power(ctx, cl, r, args, goal)
 	})
 }
 
@@ -123,13 +117,16 @@ func (a *app) rebootCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.power(ctx, cl, r, args[0], &power.Power{Do: wire.PowerReboot})
+		return a.power(ctx, cl, r, args, &power.Power{Do: wire.PowerReboot})
 	})
 }
 
-// power starts, stops or reboots the named guest. It sets the scope of the goal.
-func (a *app) power(ctx context.Context, cl Cluster, r *operation.Run, name string, goal *power.Power) error {
-	pair, err := operation.LookupPair(r.Status, name)
+// power starts, stops or reboots the named guests. It sets the scope of the goal.
+func (a *app) power(ctx context.Context, cl Cluster, r *operation.Run, names []string, goal *power.Power) error {
+	if len(names) != 1 {
+		return a.powerMany(ctx, cl, r, names, goal)
+	}
+	pair, err := operation.LookupPair(r.Status, names[0])
 	if err != nil {
 		return err
 	}

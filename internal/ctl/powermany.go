@@ -26,11 +26,7 @@ func guestsOrAll(all *bool) cobra.PositionalArgs {
 }
 
 // powerMany starts or stops the named guests in their start order. If names is empty, it acts on the guests that --all selects.
-func (a *app) powerMany(ctx context.Context, cl Cluster, names []string, goal *power.Power) error {
-	r, err := a.preview(ctx, cl)
-	if err != nil {
-		return err
-	}
+func (a *app) powerMany(ctx context.Context, cl Cluster, r *operation.Run, names []string, goal *power.Power) error {
 	pairs, err := a.guestsToPower(r.Status, names, goal.Do)
 	if err != nil {
 		return err

@@ -67,11 +67,8 @@ func (a *app) resize(ctx context.Context, cl Cluster, name string, growth wire.G
 	if err != nil {
 		return err
 	}
-	var goal *disk.Resize
-	if err := r.Try(ctx, func() (err error) {
-		goal, err = disk.ResizeOf(ctx, cl, &r.State, name, growth, adds)
-		return err
-	}); err != nil {
+	goal, err := disk.ResizeOf(ctx, cl, r, name, growth, adds)
+	if err != nil {
 		return err
 	}
 	p, err := a.propose(ctx, cl, r, goal)

@@ -124,6 +124,14 @@ func (k Kind) CanBeStopped() bool { return k == Stoppable || k == UnderWay }
 
 func (k Kind) beginsWork() bool { return k == Stoppable || k == Final }
 
+// FailsFor returns a Step.OnFailure that makes the error the result for a guest, and ends the operation.
+func FailsFor(g Guest) func(*Run, error) error {
+	return func(r *Run, err error) error {
+		r.RecordFailure(g, err)
+		return err
+	}
+}
+
 // Failing returns a step that fails with err. It stands for the work on one of several guests that is refused, so that OnFailure can
 // let the others continue.
 func Failing(g Guest, err error) Step {

@@ -3,7 +3,6 @@ package automation
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
@@ -45,14 +44,13 @@ func (s *Service) DiscardStaleCopy(ctx context.Context, r published.GuestChange[
 		return published.Task{}, err
 	}
 	host := ft.HostID(r.Body.Host)
-	i := slices.IndexFunc(status.StaleCopies, func(c ft.StaleCopy) bool { return c.Host == host && (c.Name == r.Guest || c.UUID == r.Guest) })
-	if i < 0 {
+	stale := disk.FindCopy(&status, r.Guest, host)
+	if stale == nil {
 		return finishedTask("discard", fmt.Sprintf("delete the stale copy of %s on %s", r.Guest, host), false, r.ChangeOptions), requireReported(&status, host)
 	}
-	stale := status.StaleCopies[i]
-	return submit(ctx, s, s.newPreview(ctx, status), r.ChangeOptions, r.Body, disk.DiscardOf(stale), func(goal *disk.Discard, p *preview) error {
+	return submit(ctx, s, s.newPreview(ctx, status), r.ChangeOptions, r.Body, disk.DiscardOf(*stale), func(goal *disk.Discard, p *preview) error {
 		if !stale.Safe && !r.Body.Force {
-			return refused(phrase.StaleCopy(stale)+" is not known to be safe to delete; "+stale.Reason, `set "force" to true to delete it`)
+			return refused(phrase.StaleCopy(*stale)+" is not known to be safe to delete; "+stale.Reason, `set "force" to true to delete it`)
 		}
 		return s.noteEffect(ctx, p, goal)
 	})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"ftagent/internal/base/text"
@@ -142,7 +141,7 @@ func (g *Discard) step(l Leader, c ft.StaleCopy) operation.Step {
 
 // send deletes a copy, unless it is worth more than when it was shown. It returns the images that the host has kept.
 func (g *Discard) send(ctx context.Context, l Leader, s *operation.State, shown ft.StaleCopy) (keptImages []string, _ error) {
-	if now := findCopy(s.Status, shown); now != nil {
+	if now := FindCopy(&s.Status, shown.UUID, shown.Host); now != nil {
 		isNoLongerSafe := shown.Safe && !now.Safe
 		if isNoLongerSafe || now.Unique && !shown.Unique {
 			return shown.KeptImages, operation.ChangedSince("%s has changed; %s", phrase.StaleCopy(*now), now.Reason)
@@ -158,12 +157,16 @@ func (g *Discard) isGone(s *operation.State, c ft.StaleCopy) bool {
 		return false
 	}
 	host := s.Status.HostsByName()[c.Host]
-	return host != nil && host.State == ft.StateAlive && findCopy(s.Status, c) == nil
+	return host != nil && host.State == ft.StateAlive && FindCopy(&s.Status, c.UUID, c.Host) == nil
 }
 
-func findCopy(s ft.Status, shown ft.StaleCopy) *ft.StaleCopy {
-	if i := slices.IndexFunc(s.StaleCopies, func(c ft.StaleCopy) bool { return c.UUID == shown.UUID && c.Host == shown.Host }); i >= 0 {
-		return &s.StaleCopies[i]
+// FindCopy returns the stale copy on a host that has the given name or UUID, or nil. There is at most one, because libvirt requires both
+// to be unique on a host.
+func FindCopy(s *ft.Status, name string, host ft.HostID) *ft.StaleCopy {
+	for i := range s.StaleCopies {
+		if c := &s.StaleCopies[i]; c.Host == host && (c.Name == name || c.UUID == name) {
+			return c
+		}
 	}
 	return nil
 }

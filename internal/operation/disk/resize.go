@@ -1,4 +1,3 @@
-// Package disk has the goals that concern the disks of guests, and their copies.
 package disk
 
 import (
@@ -16,13 +15,6 @@ import (
 	"ftagent/internal/operation"
 )
 
-// Leader is the part of the leader that the goals of this package need.
-type Leader interface {
-	Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error)
-	Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification, error)
-	Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, error)
-}
-
 // resizeTimeout limits the wait for other work on the guest to finish, and for an agent to restart.
 const resizeTimeout = 2 * time.Minute
 
@@ -35,28 +27,26 @@ type Resize struct {
 	// FromBytes is the size that was shown as the current one, or 0 if none was.
 	FromBytes uint64 `json:"from_bytes,omitempty"`
 
-	hasGrown  bool
 	hasWarned bool
 }
 
 // ResizeOf returns the goal of growing a disk of the named guest. If adds is true, to.Bytes is the amount to add to the current size.
-func ResizeOf(ctx context.Context, l Leader, s *operation.State, name string, to wire.Growth, adds bool) (*Resize, error) {
-	guest, err := runningGuest(s.Status, name)
+func ResizeOf(ctx context.Context, l Leader, r *operation.Run, name string, to wire.Growth, adds bool) (*Resize, error) {
+	guest, err := runningGuest(r.Status, name)
 	if err != nil {
 		return nil, err
 	}
-	goal := &Resize{Scope: operation.ScopeOfGuests(guest).ByName(), To: to}
-	goal.To.Bytes = 0 // A dry run without a size returns the current size.
-	current, err := goal.send(api.DryRun(ctx), l, s, guest)
-	goal.FromBytes, goal.To.Bytes = current.Bytes, to.Bytes
+	goal := &Resize{Scope: operation.ScopeOfGuests(guest).ByName(), To: wire.Growth{Disk: to.Disk}}
+	err = r.Try(ctx, func() error { return goal.retry(r, goal.send(api.DryRun(ctx), l, &r.State)) }) // Without a size, it gets the current one.
+	goal.FromBytes, goal.To = goal.Result.Bytes, to
 	if adds {
-		goal.To.Bytes += current.Bytes
+		goal.To.Bytes += goal.FromBytes
 	}
-	return goal, operation.AgainIf(mayPass, err, resizeTimeout)
+	return goal, err
 }
 
 func (g *Resize) String() string {
-	return fmt.Sprintf("grow disk %s of %s to %s", g.To.Disk, g.Names(), phrase.DiskSize(g.To.Bytes, g.FromBytes))
+	return fmt.Sprintf("grow %s to %s", g.Disk(), phrase.DiskSize(g.To.Bytes, g.FromBytes))
 }
 
 // Action implements operation.Goal.
@@ -64,39 +54,22 @@ func (g *Resize) Action() string { return operation.ActionResize }
 
 // Plan is the goal's operation.Planner.
 func (g *Resize) Plan(ctx context.Context, l Leader, s *operation.State) (e operation.Effect, _ error) {
-	if g.hasGrown {
+	if s.Result(g.Guests[0]) != nil || s.Failure != nil {
 		return e, nil
-	}
-	guest, err := runningGuest(s.Status, g.Guests[0].Key())
-	if err == nil {
-		g.Result, err = g.send(api.DryRun(ctx), l, s, guest)
-	}
-	waits := operation.IsBusy(err) || s.Phase == operation.Running && mayPass(err)
-	hasBegun := s.HasBegun(g.Guests[0])
-	switch from := g.Result.FromBytes; {
-	case waits:
-	case err != nil:
-		return e, err
-	case from == g.To.Bytes && (hasBegun || s.IsResumed): // Only a repeated request completes an interrupted resize, and records its event.
-		hasBegun = true
-	case from == g.To.Bytes:
-		e.Finish = g.report
-		return e, nil
-	case g.FromBytes != 0 && from != g.FromBytes:
-		return e, operation.ChangedSince("disk %s of %s now has %s", g.To.Disk, guest.Name, phrase.DiskSize(from, g.FromBytes))
 	}
 	step := operation.Step{Name: "the resize of " + g.Disk(), Kind: operation.Final, Guests: g.Guests}
-	step.Do = func(ctx context.Context, r *operation.Run) error {
-		r.IfInterrupted("interrupted: the resize continues if it has already begun", "ftctl status "+text.Shell(g.Names()))
-		if waits {
-			return g.retry(r, err)
-		}
-		return g.grow(ctx, l, r, guest)
-	}
-	if hasBegun { // The guest's host completes the resize in any case.
+	step.Do = func(ctx context.Context, r *operation.Run) error { return g.grow(ctx, l, r) }
+	err := g.send(api.DryRun(ctx), l, s)
+	switch from, isRunning := g.Result.FromBytes, s.Phase == operation.Running; {
+	case s.HasBegun(g.Guests[0]), isRunning && from == g.To.Bytes: // Only a repeated request completes an interrupted resize, and records its event.
 		step.Kind = operation.Closing
-	} else if waits {
+	case operation.IsBusy(err), isRunning && mayPass(err):
 		step.Kind = operation.Stoppable
+		step.Do = func(_ context.Context, r *operation.Run) error { return g.retry(r, err) }
+	case err != nil, from == g.To.Bytes:
+		return e, err
+	case g.FromBytes != 0 && from != g.FromBytes:
+		return e, operation.ChangedSince("%s now has %s", g.Disk(), phrase.DiskSize(from, g.FromBytes))
 	}
 	e.Add(step)
 	e.Question = fmt.Sprintf("Grow %s %s? That cannot be undone.", g.Disk(), g.Sizes())
@@ -111,28 +84,24 @@ func (g *Resize) Sizes() string {
 	return "from " + phrase.DiskSize(g.FromBytes, g.To.Bytes) + " to " + phrase.DiskSize(g.To.Bytes, g.FromBytes)
 }
 
-func (g *Resize) send(ctx context.Context, l Leader, s *operation.State, guest ft.GuestStatus) (wire.Resized, error) {
-	return l.Resize(ctx, wire.ResizeRequest{Guest: guest.Name, UUID: guest.UUID, Host: guest.Host, Growth: g.To, By: s.By})
+// send sends the request to the guest's current host, and makes the response the goal's result.
+func (g *Resize) send(ctx context.Context, l Leader, s *operation.State) error {
+	guest, err := runningGuest(s.Status, g.Guests[0].Key())
+	if err == nil {
+		g.Result, err = l.Resize(ctx, wire.ResizeRequest{Guest: guest.Name, UUID: guest.UUID, Host: guest.Host, Growth: g.To, By: s.By})
+	}
+	return err
 }
 
-func (g *Resize) grow(ctx context.Context, l Leader, r *operation.Run, guest ft.GuestStatus) (err error) {
-	marks := r.Saved.Begun
-	if err := r.MarkBegun(ctx, g.Guests...); err != nil {
-		return err
-	}
-	g.Result, err = g.send(ctx, l, &r.State, guest)
-	if operation.IsBusy(err) || ft.NotApplied(err) { // This request has begun nothing, so it must not be repeated after a cancellation.
-		r.Saved.Begun = marks
-		_ = r.Save(ctx) // With the mark, a new leader only completes a resize that was confirmed.
-	}
-	if err != nil {
+func (g *Resize) grow(ctx context.Context, l Leader, r *operation.Run) error {
+	if err := r.SendMarked(ctx, g.Guests[0], func() error { return g.send(ctx, l, &r.State) }); err != nil {
 		return g.retry(r, err)
 	}
-	g.hasGrown = true
-	return g.report(ctx, r)
+	r.Record(g.Guests[0], g.Disk()+" has "+phrase.DiskSize(g.To.Bytes, g.FromBytes))
+	return nil
 }
 
-// retry has the step repeated if the guest is busy, or if the outcome of a request is unknown.
+// retry has a request repeated if the guest is busy, or if its outcome is unknown.
 func (g *Resize) retry(r *operation.Run, err error) error {
 	switch {
 	case !mayPass(err):
@@ -144,12 +113,8 @@ func (g *Resize) retry(r *operation.Run, err error) error {
 		r.Warn("no response yet; retrying the request")
 	}
 	g.hasWarned = true
+	r.IfInterrupted("interrupted: the resize continues if it has already begun", "ftctl status "+text.Shell(g.Names()))
 	return operation.Again(err, resizeTimeout)
-}
-
-func (g *Resize) report(_ context.Context, r *operation.Run) error {
-	r.Record(g.Guests[0], g.Disk()+" has "+phrase.DiskSize(g.To.Bytes, g.FromBytes))
-	return nil
 }
 
 // mayPass reports whether a request has failed because the guest is busy, or because an agent has not answered.

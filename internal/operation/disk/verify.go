@@ -174,10 +174,7 @@ func (g *Verify) stopStep(l Leader, v *Verified) operation.Step {
 			}
 			return err
 		},
-		OnFailure: func(r *operation.Run, err error) error {
-			r.RecordFailure(v.guest, err)
-			return err
-		},
+		OnFailure: operation.FailsFor(v.guest),
 	}
 }
 

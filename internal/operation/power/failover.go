@@ -81,10 +81,7 @@ func (g *Failover) Plan(ctx context.Context, l Leader, s *operation.State) (e op
 	}
 	step := operation.Step{Name: "the failover of " + g.Names(), Kind: operation.Final, Guests: g.Guests}
 	step.Do = func(ctx context.Context, r *operation.Run) error { return g.failOver(ctx, l, r) }
-	step.OnFailure = func(r *operation.Run, err error) error {
-		r.RecordFailure(g.Guests[0], err)
-		return err
-	}
+	step.OnFailure = operation.FailsFor(g.Guests[0])
 	if s.Cancel != nil && s.IsResumed && !g.hasRun { // The step only watches what an earlier leader has begun.
 		step.Kind = operation.Closing
 	}

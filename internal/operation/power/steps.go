@@ -36,13 +36,13 @@ func (g *Power) nextSteps(l Leader, s *operation.State) (steps []operation.Step)
 	return append(steps, g.turnStep(l, turns[0]))
 }
 
-// step returns a step for some guests that does nothing yet.
+// step returns a step for some guests that does nothing yet. Only the request for a single guest makes a step fail.
 func (g *Power) step(kind operation.Kind, members []*member) operation.Step {
 	scope, noun := scopeOf(members), string(g.Do)
 	if g.Do == wire.PowerDestroy {
 		noun = "power-off"
 	}
-	return operation.Step{Name: fmt.Sprintf("the %s of %s", noun, scope.Names()), Kind: kind, Guests: scope.Guests}
+	return operation.Step{Name: fmt.Sprintf("the %s of %s", noun, scope.Names()), Kind: kind, Guests: scope.Guests, OnFailure: operation.FailsFor(g.Guests[0])}
 }
 
 // watchStep returns the step that waits for the results of requests that an earlier leader may have sent.
@@ -60,7 +60,6 @@ func (g *Power) watchStep(members []*member) operation.Step {
 // turnStep returns the step that starts or stops some guests together.
 func (g *Power) turnStep(l Leader, turn []*member) operation.Step {
 	step := g.step(operation.Final, turn)
-	step.OnFailure = g.recordFailure
 	step.Do = func(ctx context.Context, r *operation.Run) error {
 		guests := operation.IndexGuests(r.Status)
 		var due []*member
@@ -85,12 +84,6 @@ func (g *Power) turnStep(l Leader, turn []*member) operation.Step {
 		return g.awaitResults(ctx, r, slices.DeleteFunc(due, func(m *member) bool { return !m.isSent }))
 	}
 	return step
-}
-
-// recordFailure is the OnFailure of a step. Only the request for a single guest makes its step fail.
-func (g *Power) recordFailure(r *operation.Run, err error) error {
-	r.RecordFailure(g.Guests[0], err)
-	return err
 }
 
 // sendOne sends the request for a single guest, and has the step repeated if the leader's refusal ends without help.
@@ -159,12 +152,12 @@ func (g *Power) rebootSteps(l Leader, s *operation.State) []operation.Step {
 		return nil
 	}
 	step := g.step(operation.Final, g.turns[0])
-	step.OnFailure = g.recordFailure
 	step.Do = func(ctx context.Context, r *operation.Run) error {
-		if err := r.MarkBegun(ctx, m.Guest); err != nil {
+		m.err = r.SendMarked(ctx, m.Guest, func() (err error) {
+			m.response, err = l.Power(ctx, g.request(&r.State, m))
 			return err
-		}
-		if m.response, m.err = l.Power(ctx, g.request(&r.State, m)); operation.IsWaitedFor(m.err) {
+		})
+		if operation.IsWaitedFor(m.err) {
 			return retryRefusal(m.err)
 		}
 		g.end(r, m, m.err)
