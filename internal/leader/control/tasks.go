@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -46,7 +47,9 @@ func (l *Controller) StopWork(ctx context.Context, o wire.Operation, isMeant fun
 	}
 	if run := l.Voter.Ledger().Run; run != nil && worksOnlyFor(run, isMeant) {
 		o.Target = run.Plan.ID
-		_, err := l.cancel(ctx, o, "")
+		// If the end of a drain has already cancelled the plan, the other drains must still continue.
+		endedDrain := cmp.Or(run.Cancel, &ft.Cancel{}).Undrain
+		_, err := l.cancel(ctx, o, endedDrain)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
