@@ -57,6 +57,8 @@ func (c caller) authorName(claimed string) string {
 		return "unknown"
 	case c.operatorName == "":
 		return claimed
+	case isRoot && strings.HasSuffix(name, " "+rootHost): // It already names the host, as "the shutdown of host-a" does.
+		return name
 	case isRoot && name != "":
 		return name + "@" + rootHost
 	case isCert && name != "" && host == cert:

@@ -88,3 +88,16 @@ func FuzzReadEvents(f *testing.F) {
 		}
 	})
 }
+
+func TestAnAuthorNamesTheAuthenticatedHostOnce(t *testing.T) {
+	for _, test := range []struct{ operator, claimed, want string }{
+		{"root@host-a", "the shutdown of host-a", "the shutdown of host-a"},
+		{"root@host-a", "the shutdown of host-b", "the shutdown of host-b@host-a"},
+		{"root@host-a", "ann@host-b host-a", "ann@host-a"},
+		{"ann@host-a", "the shutdown of host-a", "ann@host-a"},
+	} {
+		if got := (caller{operatorName: test.operator}).authorName(test.claimed); got != test.want {
+			t.Errorf("%s claims %q: got %q, want %q", test.operator, test.claimed, got, test.want)
+		}
+	}
+}
