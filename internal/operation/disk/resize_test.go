@@ -60,13 +60,40 @@ func TestAResizeThatWasRefusedIsNotCompletedAfterACancellation(t *testing.T) {
 		l, goal := growWeb()
 		err := operation.Local(l.Status, operation.Running, ft.AuditInfo{}, operation.Discard).Complete(t.Context(), func(ctx context.Context, s *operation.State) (operation.Effect, error) {
 			e, err := goal.(*disk.Resize).Plan(ctx, busyHost{l}, s)
-			if e.Steps[0].Kind == operation.Closing {
+			if len(e.Steps) > 0 && e.Steps[0].Kind == operation.Closing {
 				t.Fatal("the step would be taken after a cancellation")
 			}
 			return e, err
 		})
 		if !operation.IsBusy(err) {
 			t.Errorf("got %v, want the refusal", err)
+		}
+	})
+}
+
+// brokenHost is a host on which a resize passes its check, and then fails.
+type brokenHost struct {
+	disk.Leader
+	requests int
+}
+
+func (h *brokenHost) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error) {
+	if api.IsDryRun(ctx) {
+		return h.Leader.Resize(ctx, r)
+	}
+	h.requests++
+	return wire.Resized{}, &ft.Fault{Code: ft.FaultFailed, Text: "lvextend has failed"}
+}
+
+func TestAResizeThatHasFailedIsNotRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, goal := growWeb()
+		host := &brokenHost{Leader: l}
+		plan := func(ctx context.Context, s *operation.State) (operation.Effect, error) {
+			return goal.(*disk.Resize).Plan(ctx, host, s)
+		}
+		if err := operation.Local(l.Status, operation.Running, ft.AuditInfo{}, operation.Discard).Complete(t.Context(), plan); err == nil || host.requests != 1 {
+			t.Errorf("got %v after %d requests, want an error after one", err, host.requests)
 		}
 	})
 }

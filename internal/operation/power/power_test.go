@@ -74,6 +74,19 @@ func TestADisturbedRebootIsNeverRepeated(t *testing.T) {
 	})
 }
 
+func TestANewLeaderSendsARebootThatWasOnlyRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHosts(ft.ServiceRunning, "web")
+		h.refusals["web"] = []error{&ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: "not yet"}}
+		o := operationtest.Submit(t, h.l, h.goal(wire.PowerReboot, "web"))
+		synctest.Wait()
+		o.ChangeLeader()
+		if result := o.AwaitEnd(); result.State != wire.OperationDone || h.count("reboot of web") != 1 {
+			t.Errorf("got %s after %d reboots", operation.JSON(result), h.count("reboot of web"))
+		}
+	})
+}
+
 func TestTheResultOfARequest(t *testing.T) {
 	catchingUp := &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: "not yet"}
 	tests := []struct {
