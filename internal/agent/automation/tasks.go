@@ -32,13 +32,13 @@ func (s *Service) publish(task ledger.Task) published.Task {
 		ID: task.ID, Action: task.Action, Guest: task.Guest, State: published.TaskDone, Changed: true, Text: task.Text, Notes: task.Notes,
 		RestorePoints: operation.SavedBy(task).RestorePoints, By: task.By, Started: task.At, Ended: task.Ended,
 	}
-	switch {
+	switch status := s.Operations.StatusOf(task); {
 	case task.Running():
 		result.State = published.TaskRunning
-		result.Progress = s.Operations.StatusOf(task).Progress
-	case task.Error != nil:
+		result.Progress = status.Progress
+	case status.Error != nil:
 		result.State = published.TaskFailed
-		result.Error = published.ErrorOf(faultOf(task.Error))
+		result.Error = published.ErrorOf(faultOf(status.Error))
 	}
 	return result
 }

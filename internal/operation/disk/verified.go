@@ -68,6 +68,8 @@ func (v *Verified) isPending() bool { return v.Verification == nil && v.err == n
 
 func (v *Verified) isRunning() bool { return v.Verification.Running() }
 
+func (v *Verified) isIncomplete() bool { return !v.Verification.Complete() }
+
 func (v *Verified) isOpen() bool { return v.isPending() || v.isRunning() }
 
 // IsAgentUnavailable reports whether a request has failed because an agent is not responding, or has not reported its guest yet.

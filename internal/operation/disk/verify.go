@@ -83,7 +83,7 @@ func (g *Verify) Plan(ctx context.Context, l Leader, s *operation.State) (e oper
 // isOver reports whether every verification has ended or was refused, and none was cut short by a cancellation.
 func (g *Verify) isOver(s *operation.State) bool {
 	return !slices.ContainsFunc(g.all, func(v *Verified) bool {
-		isCutShort := s.Cancel != nil && v.Verification != nil && !v.Verification.Complete()
+		isCutShort := s.Cancel != nil && v.Verification != nil && v.isIncomplete()
 		return v.isOpen() || isCutShort
 	})
 }
@@ -186,7 +186,7 @@ func (g *Verify) record(r *operation.Run, pair string) {
 		v.isRecorded = true
 		parts = append(parts, v.describe())
 		hasBegun = hasBegun || !v.isPending()
-		hasStoppedEarly := r.Cancel == nil && !v.Verification.Complete()
+		hasStoppedEarly := r.Cancel == nil && v.isIncomplete()
 		hasFailed = hasFailed || v.Verification.Differed() || hasStoppedEarly
 	}
 	switch guest, line := g.byGuest[pair][0].guest, strings.Join(parts, "; "); {
@@ -221,13 +221,17 @@ func (g *Verify) finish(_ context.Context, r *operation.Run) error {
 		return g.all[0].err
 	}
 	g.Result = results
-	for _, v := range g.all {
-		if v.Verification == nil {
-			return exit.New(exit.Failed, v.Called()+": "+v.Refused, "")
-		}
-		if v.Verification.Differed() || !v.Verification.Complete() {
-			return exit.New(exit.Failed, v.describe(), "")
-		}
+	i := slices.IndexFunc(g.all, func(v *Verified) bool { return v.isIncomplete() || v.Verification.Differed() })
+	switch {
+	case i < 0:
+		return nil
+	case g.all[i].Verification == nil:
+		return exit.New(exit.Failed, g.all[i].Called()+": "+g.all[i].Refused, "")
 	}
-	return nil
+	err := exit.New(exit.Failed, g.all[i].describe(), "")
+	if !slices.ContainsFunc(g.all, (*Verified).isIncomplete) {
+		r.Saved.Finding = operation.FaultOf(err)
+		r.Summarize(err.Error())
+	}
+	return err
 }

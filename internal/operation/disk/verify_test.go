@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/disk"
@@ -148,6 +149,24 @@ func TestAVerificationThatFails(t *testing.T) {
 					t.Errorf("got %s, want %q", operation.JSON(got), test.want)
 				}
 			})
+		})
+	}
+}
+
+func TestOnlyAVerificationThatHasStoppedEarlyWasNotCompleted(t *testing.T) {
+	for want, prepare := range map[string]func(*verifier){
+		"the request to verify db, web was completed; web: 512 bytes differed":  func(v *verifier) { v.differs = "web" },
+		"the request to verify db, web was not completed; db (host-b): stopped": func(v *verifier) { v.isLost = true },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			v, goal := newVerifier()
+			prepare(v)
+			result := operationtest.Submit(t, v.l, goal).AwaitEnd()
+			tasks, _ := v.l.Tasks() // The fake always leads.
+			_, event := ledger.WithTask([]ledger.Task{{ID: result.ID}}, tasks[0], 1)
+			if !strings.HasPrefix(event.Text, want) || result.State != wire.OperationFailed || result.Error == nil {
+				t.Errorf("got the event %q for %s, want %q", event.Text, operation.JSON(result), want)
+			}
 		})
 	}
 }

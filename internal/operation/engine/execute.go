@@ -180,6 +180,8 @@ func (s *Service) execute(leading context.Context, e *execution, task ledger.Tas
 	}
 	if err != nil {
 		end.Failure = operation.FailureOf(err)
+	}
+	if err != nil && operation.SavedBy(task).Finding == nil {
 		task.Error = finalFault(*end.Failure.Fault)
 	}
 	if s.storeResult(leading, e.term, task) {

@@ -102,9 +102,10 @@ func (s *Service) Operations(context.Context) (wire.OperationList, error) {
 
 // StatusOf describes a task.
 func (s *Service) StatusOf(task ledger.Task) wire.OperationStatus {
+	saved := operation.SavedBy(task)
 	status := wire.OperationStatus{
-		ID: task.ID, Action: task.Action, Text: task.Text, Guest: task.Guest, State: wire.OperationRunning, Done: task.Done, Error: task.Error,
-		Results: operation.SavedBy(task).Results, By: task.By, Reason: task.Reason, Started: task.At, Ended: task.Ended,
+		ID: task.ID, Action: task.Action, Text: task.Text, Guest: task.Guest, State: wire.OperationRunning, Done: task.Done,
+		Error: cmp.Or(task.Error, saved.Finding), Results: saved.Results, By: task.By, Reason: task.Reason, Started: task.At, Ended: task.Ended,
 	}
 	if e := s.execution(task.ID); e != nil && task.Running() {
 		status.Progress = e.remarks.latestLine()
@@ -117,9 +118,9 @@ func (s *Service) StatusOf(task ledger.Task) wire.OperationStatus {
 	case task.Running() && task.Cancel != nil:
 		status.State = wire.OperationCancelling
 	case task.Running():
-	case task.Error == nil:
+	case status.Error == nil:
 		status.State = wire.OperationDone
-	case task.Error.Cause == ft.CauseCancelled || task.Error.Cause == ft.CauseReplaced:
+	case status.Error.Cause == ft.CauseCancelled || status.Error.Cause == ft.CauseReplaced:
 		status.State = wire.OperationCancelled
 	default:
 		status.State = wire.OperationFailed
