@@ -25,6 +25,9 @@ type Saved struct {
 	Confirmed []string `json:"confirmed,omitzero"`
 	// Results has the latest result for each guest.
 	Results []wire.GuestResult `json:"results,omitempty"`
+	// Finding is the error of an operation that has done all its work, and has found something wrong. The operation counts as failed.
+	// Its task has no Error, because the ledger's event would then say that the request was not completed.
+	Finding *ft.Fault `json:"finding,omitempty"`
 }
 
 // SavedBy returns what the run of a task has saved.
@@ -41,14 +44,4 @@ type SharedSwitch struct {
 	// SecondaryHost and Prefer apply only if the guest has reached To.
 	SecondaryHost ft.HostID `json:"secondary_host"`
 	Prefer        bool      `json:"prefer,omitempty"`
-}
-
-// SavedAtAdmission returns what a task has saved when it is admitted with an effect. Each guest has an empty result, so that the
-// operation names its guests even after its end.
-func SavedAtAdmission(goal Goal, e Effect) Saved {
-	saved := Saved{Confirmed: e.Harms()}
-	for _, g := range goal.Claimed().Guests {
-		saved.Results = append(saved.Results, wire.GuestResult{Guest: g.Name, UUID: g.UUID})
-	}
-	return saved
 }

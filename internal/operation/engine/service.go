@@ -67,32 +67,20 @@ func (s *Service) Tasks() ([]ledger.Task, error) { return s.leader.Tasks() }
 // Task returns the task with an ID.
 func (s *Service) Task(id string) (ledger.Task, error) {
 	all, err := s.Tasks()
-	if i := indexOf(all, id); i >= 0 {
+	if i := slices.IndexFunc(all, func(t ledger.Task) bool { return t.ID == id }); i >= 0 {
 		return all[i], nil
 	}
 	notFound := &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNotFound, NotApplied: true, Text: fmt.Sprintf("there is no operation %q, or it ended too long ago", id)}
 	return ledger.Task{}, cmp.Or(err, error(notFound))
 }
 
-func indexOf(tasks []ledger.Task, id string) int {
-	return slices.IndexFunc(tasks, func(t ledger.Task) bool { return t.ID == id })
-}
-
 // store adds or updates tasks. The entry is committed or lost when it returns, even if ctx ends.
 func (s *Service) store(ctx context.Context, tasks ...ledger.Task) error {
-	defer s.wakeRunner()
+	defer signal(s.wake)
 	if _, err := s.leader.Tasks(); err != nil {
 		return err
 	}
 	return s.leader.StoreTasks(context.WithoutCancel(ctx), tasks...)
-}
-
-// wakeRunner makes Run look at the tasks soon. It does not block.
-func (s *Service) wakeRunner() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
 }
 
 // execution returns this host's execution of a task, or nil if it has none.
@@ -114,9 +102,10 @@ func (s *Service) Operations(context.Context) (wire.OperationList, error) {
 
 // StatusOf describes a task.
 func (s *Service) StatusOf(task ledger.Task) wire.OperationStatus {
+	saved := operation.SavedBy(task)
 	status := wire.OperationStatus{
-		ID: task.ID, Action: task.Action, Text: task.Text, Guest: task.Guest, State: wire.OperationRunning, Done: task.Done, Error: task.Error,
-		Results: operation.SavedBy(task).Results, By: task.By, Reason: task.Reason, Started: task.At, Ended: task.Ended,
+		ID: task.ID, Action: task.Action, Text: task.Text, Guest: task.Guest, State: wire.OperationRunning, Done: task.Done,
+		Error: cmp.Or(task.Error, saved.Finding), Results: saved.Results, By: task.By, Reason: task.Reason, Started: task.At, Ended: task.Ended,
 	}
 	if e := s.execution(task.ID); e != nil && task.Running() {
 		status.Progress = e.remarks.latestLine()
@@ -129,9 +118,9 @@ func (s *Service) StatusOf(task ledger.Task) wire.OperationStatus {
 	case task.Running() && task.Cancel != nil:
 		status.State = wire.OperationCancelling
 	case task.Running():
-	case task.Error == nil:
+	case status.Error == nil:
 		status.State = wire.OperationDone
-	case task.Error.Cause == ft.CauseCancelled || task.Error.Cause == ft.CauseReplaced:
+	case status.Error.Cause == ft.CauseCancelled || status.Error.Cause == ft.CauseReplaced:
 		status.State = wire.OperationCancelled
 	default:
 		status.State = wire.OperationFailed
@@ -154,7 +143,6 @@ func (s *Service) WatchOperation(ctx context.Context, r wire.OperationWatch) (wi
 	}
 	waiting, cancel := context.WithTimeout(ctx, min(time.Duration(r.WaitMS)*time.Millisecond, watchWaitMax))
 	defer cancel()
-	hasWaitedEnough := func() bool { return waiting.Err() != nil }
 	for {
 		task, err := s.Task(r.ID)
 		if err != nil {
@@ -166,7 +154,7 @@ func (s *Service) WatchOperation(ctx context.Context, r wire.OperationWatch) (wi
 			return update, nil
 		}
 		update.IsSilent = !task.Running()
-		if update.IsSilent || hasWaitedEnough() {
+		if update.IsSilent || waiting.Err() != nil {
 			return update, nil // The client asks again.
 		}
 		_ = clock.Sleep(waiting, pollLocal) // The next round checks waiting.
