@@ -55,7 +55,7 @@ func scripts(dir string, rewrite bool) testscript.Params {
 			env.Setenv("GOMAXPROCS", "1")
 			env.Setenv("SUDO_USER", "ann")
 			env.Setenv("TZ", "UTC")
-			env.Values[agentKey{}] = new(agent)
+			env.Values[agentKey{}] = newAgent()
 			for _, name := range []string{"swap.json", "move.json", "deadhost.json", "three.json"} {
 				data, err := os.ReadFile(filepath.Join("testdata", name))
 				if err != nil {

@@ -22,7 +22,7 @@ func TestWhatIsSaidOfManyHostsIsSaidOnce(t *testing.T) {
 		alarm(h.Name, " has no pod label") // a few are printed one by one
 	}
 	s.Alarms = append(s.Alarms, ft.Alarm{Code: "voters", Text: "no quorum"}, ft.Alarm{Code: "voters", Text: "no quorum"})
-	c := &fake{status: s}
+	c := &fake{Reported: s}
 	for _, command := range []string{"status", "check"} {
 		out := ftctl(t.Context(), c, command).stdout
 		if n := strings.Count(out, "ALARM "); n != 1+few+2 {
@@ -45,7 +45,7 @@ func TestAHostIsNotTakenForALongerName(t *testing.T) {
 		s.Pairs[i].Primary.Host, s.Pairs[i].FirstSecondary().Host = "host-1", "host-12"
 	}
 	s.Hosts[11].State = ft.StateDead
-	out := ftctl(t.Context(), &fake{status: fdmatrix.Status(s)}, "status", "-o", "wide").stdout
+	out := ftctl(t.Context(), &fake{Reported: fdmatrix.Status(s)}, "status", "-o", "wide").stdout
 	if want := "secondary's host is dead: host-12 (60)"; !strings.Contains(out, want) {
 		t.Errorf("got\n%s\nwant %s", out, want)
 	}

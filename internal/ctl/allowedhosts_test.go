@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/wire"
 )
 
 // A flag that is not given must keep the guest's value, and an empty one must reach the leader as a request to clear it.
@@ -22,7 +24,7 @@ func TestProtectSendsOnlyTheHostsThatWereGiven(t *testing.T) {
 			if got := ftctl(t.Context(), f, append(command, "--to", "host-b", "--dry-run")...); got.code != 0 {
 				t.Fatalf("%q: %+v", command, got)
 			}
-			if got, err := json.Marshal(f.protections[0].Hosts); err != nil || string(got) != want {
+			if got, err := json.Marshal(agenttest.Sent[wire.ProtectRequest](f)[0].Hosts); err != nil || string(got) != want {
 				t.Errorf("%q: got %s, %v; want %s", command, got, err, want)
 			}
 		})

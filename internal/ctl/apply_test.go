@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,25 +10,13 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-func (f *fake) Configuration(context.Context) (wire.Configuration, error) {
-	return wire.Configuration{}, f.err
-}
-
-// withRole is a cluster that grants the caller a role.
-type withRole struct {
-	*fake
-	role wire.Access
-}
-
-func (c withRole) OwnRole(context.Context) (wire.Access, error) { return c.role, nil }
-
 func TestApplyNeedsTheAdminRoleEvenIfNothingDiffers(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cluster.yaml")
 	if err := os.WriteFile(file, []byte("version: 1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for role, want := range map[wire.Access]int{wire.AccessViewer: exit.Failed, wire.AccessOperator: exit.Failed, wire.AccessAdmin: exit.Done} {
-		got := ftctl(t.Context(), withRole{&fake{}, role}, "apply", "-f", file, "-o", "json")
+		got := ftctl(t.Context(), &fake{Role: role}, "apply", "-f", file, "-o", "json")
 		if got.code != want || strings.Contains(got.stderr, `{"code":"forbidden"`) != (want != exit.Done) {
 			t.Errorf("%v: got %+v, want exit code %d", role, got, want)
 		}

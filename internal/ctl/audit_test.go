@@ -19,16 +19,16 @@ func TestAuditFollows(t *testing.T) {
 		at := func(id string, ago time.Duration) wire.AuditedRequest {
 			return wire.AuditedRequest{ID: id, At: now.Add(-ago), Who: "ann@host-a", What: "request " + id, Outcome: ft.OutcomeDone}
 		}
-		f := &fake{audit: wire.Audit{Records: []wire.AuditedRequest{at("old", 100*time.Second), at("first", time.Minute)}, Missing: []wire.AuditHost{{Host: "host-b", Error: "it is offline"}}}}
+		f := &fake{Audited: wire.Audit{Records: []wire.AuditedRequest{at("old", 100*time.Second), at("first", time.Minute)}, Missing: []wire.AuditHost{{Host: "host-b", Error: "it is offline"}}}}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		go func() {
 			time.Sleep(20 * time.Second)
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			f.audit = wire.Audit{Records: []wire.AuditedRequest{at("old", 100*time.Second), at("late", 30*time.Second), at("first", time.Minute)}}
+			f.Lock()
+			defer f.Unlock()
+			f.Audited = wire.Audit{Records: []wire.AuditedRequest{at("old", 100*time.Second), at("late", 30*time.Second), at("first", time.Minute)}}
 		}()
-		is := ftctl(ctx, f, "audit", "--here", "--follow", "--since", "90s")
+		is := ftctl(ctx, f, "audit", "--follow", "--since", "90s")
 		for what, want := range map[string]int{"request old": 0, "request first": 1, "request late": 1} {
 			if got := strings.Count(is.stdout, what); got != want {
 				t.Errorf("%s: %d times, want %d:\n%s", what, got, want, is.stdout)
@@ -43,9 +43,9 @@ func TestAuditFollows(t *testing.T) {
 // The audit has the outcome of what an operator or the leader has begun, and --refused lists the failures.
 func TestAuditHasOutcomes(t *testing.T) {
 	f := &fake{
-		audit: wire.Audit{Records: []wire.AuditedRequest{{ID: "a", Who: "ann@host-a", What: "fence host=host-b", Outcome: ft.OutcomeBegun}}},
+		Audited: wire.Audit{Records: []wire.AuditedRequest{{ID: "a", Who: "ann@host-a", What: "fence host=host-b", Outcome: ft.OutcomeBegun}}},
 	}
-	f.events = func(wire.EventFilter) ([]ft.Event, error) {
+	f.OnEvents = func(wire.EventFilter) ([]ft.Event, error) {
 		return []ft.Event{
 			{Seq: 1, Kind: ft.EventOperator, By: "ann@host-a", Text: "paused"},
 			{Seq: 2, Kind: ft.EventOperator, By: "ann@host-a", Outcome: ft.OutcomeBegun, Text: "host-b is being switched off"},

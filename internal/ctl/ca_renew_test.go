@@ -236,7 +236,7 @@ func TestAJoiningHostLearnsItsCluster(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			token, invited := inviteTo(t, &keyed{fake: fake{version: wire.VersionInfo{Cluster: tt.is}}, hosts: map[ft.HostID]*pki.Store{}}, first)
+			token, invited := inviteTo(t, &keyed{fake: fake{VersionInfo: wire.VersionInfo{Cluster: tt.is}}, hosts: map[ft.HostID]*pki.Store{}}, first)
 			if errs, code := command(t.Context(), io.Discard, new(int), "join", token, "--config", second, "--name", "host-"+strings.ReplaceAll(tt.name, " ", "-"), "--rack", "r2"); code != 0 || <-invited != 0 {
 				t.Fatalf("join: exit %d: %s", code, errs)
 			}

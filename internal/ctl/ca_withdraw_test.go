@@ -132,7 +132,7 @@ func TestAWithdrawalDuringARotationAlsoReplacesTheNewCA(t *testing.T) {
 
 func TestAHostThatWithdrawsItselfCanStillGetACertificate(t *testing.T) {
 	inWithdrawal(t, func(w withdrawal) {
-		w.version.Host = "host-a"
+		w.VersionInfo.Host = "host-a"
 		w.run("withdraw host-a", exit.Failed, "libvirt and QEMU still accept")
 		w.run("issue host-a --out "+w.t.TempDir(), 0)
 	})

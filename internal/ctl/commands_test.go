@@ -82,11 +82,10 @@ func TestAnUnknownCommandIsAnError(t *testing.T) {
 // withWindows is a cluster with a protected guest whose pair has another name.
 func withWindows() *fake {
 	status := lineOf("Windows-10", "Windows 10")
-	f := &fake{status: ft.Status{Pairs: []ft.PairStatus{status}}, snapshot: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}
-	f.snapshot.Hosts = []ft.Host{{Name: "host-a"}, {Name: "host-b"}}
-	f.snapshot.Pairs = []ft.Pair{{Name: status.Name, Mechanism: status.Mechanism, Primary: &status.Primary.Instance, Secondaries: []ft.Instance{status.FirstSecondary().Instance}}}
-	f.status.Hosts = []ft.HostStatus{{Host: f.snapshot.Hosts[0]}, {Host: f.snapshot.Hosts[1]}}
-	f.events = func(wire.EventFilter) ([]ft.Event, error) { return nil, nil }
+	f := &fake{Reported: ft.Status{Pairs: []ft.PairStatus{status}}, Layout: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}
+	f.Layout.Hosts = []ft.Host{{Name: "host-a"}, {Name: "host-b"}}
+	f.Layout.Pairs = []ft.Pair{{Name: status.Name, Mechanism: status.Mechanism, Primary: &status.Primary.Instance, Secondaries: []ft.Instance{status.FirstSecondary().Instance}}}
+	f.Reported.Hosts = []ft.HostStatus{{Host: f.Layout.Hosts[0]}, {Host: f.Layout.Hosts[1]}}
 	return f
 }
 
@@ -94,7 +93,7 @@ func TestCompletionOffersGuestsAndHosts(t *testing.T) {
 	offers := func(placeholder string, words ...string) {
 		want := map[string]string{"GUEST": "Windows 10", "PAIR": "Windows 10", "HOST": "host-b", "HOSTS": "host-b"}[placeholder]
 		f := withWindows()
-		f.status.Hosts[1].State, f.leader.Voters = ft.StateDead, []ft.HostID{"host-b"}
+		f.Reported.Hosts[1].State, f.VoterHosts = ft.StateDead, []ft.HostID{"host-b"}
 		got := ftctl(t.Context(), f, slices.Concat([]string{cobra.ShellCompRequestCmd}, words, []string{""})...)
 		if want != "" && !slices.Contains(strings.Split(got.stdout, "\n"), want) {
 			t.Errorf("ftctl %s: %q, want %s", strings.Join(words, " "), got.stdout, want)
@@ -148,13 +147,13 @@ func TestAnEndlessFileIsRefused(t *testing.T) {
 func TestNamesBeginNoLineAndHaveNoColour(t *testing.T) {
 	const typed = "web\x1b[32m\nFORGED\x1b[1A\x1b[J"
 	f := withWindows()
-	f.status.Pairs[0].Primary.Domain, f.status.Pairs[0].Reason, f.status.Pairs[0].Status = typed, typed, ft.PairUnprotected
-	f.status.Alarms = []ft.Alarm{{Code: ft.AlarmDisk, Text: typed}}
-	f.status.Controls = &ft.Controls{Pause: &ft.Pause{AuditInfo: ft.AuditInfo{Reason: typed}}, Cordons: []ft.Control{{Target: "host-a", AuditInfo: ft.AuditInfo{Reason: typed}}}}
-	f.events = func(wire.EventFilter) ([]ft.Event, error) {
+	f.Reported.Pairs[0].Primary.Domain, f.Reported.Pairs[0].Reason, f.Reported.Pairs[0].Status = typed, typed, ft.PairUnprotected
+	f.Reported.Alarms = []ft.Alarm{{Code: ft.AlarmDisk, Text: typed}}
+	f.Reported.Controls = &ft.Controls{Pause: &ft.Pause{AuditInfo: ft.AuditInfo{Reason: typed}}, Cordons: []ft.Control{{Target: "host-a", AuditInfo: ft.AuditInfo{Reason: typed}}}}
+	f.OnEvents = func(wire.EventFilter) ([]ft.Event, error) {
 		return []ft.Event{{Seq: 1, Kind: ft.EventOperator, Text: typed, Reason: typed}}, nil
 	}
-	f.audit = wire.Audit{Records: []wire.AuditedRequest{{ID: "1", Who: typed, What: typed, Reason: typed}}}
+	f.Audited = wire.Audit{Records: []wire.AuditedRequest{{ID: "1", Who: typed, What: typed, Reason: typed}}}
 	for _, line := range []string{"status", "check", "pairs -o wide", "hosts", "events", "audit", "switch Windows-10 --dry-run", "unprotect Windows-10 --dry-run", "unprotect --all"} {
 		got := ftctl(t.Context(), f, strings.Fields(line)...)
 		if all := got.stdout + got.stderr; strings.Contains(all, "\x1b") || regexp.MustCompile(`(?m)^(ftctl:)?\s*FORGED`).MatchString(all) || !strings.Contains(all, "FORGED") {
@@ -172,7 +171,7 @@ func TestAnUnknownNameIsAnErrorInEveryCommand(t *testing.T) {
 			return
 		}
 		f := withWindows()
-		f.status.GuestCount, f.status.Guests = &ft.GuestCount{}, []ft.GuestStatus{{Name: "Windows 10", Pair: "Windows-10"}, {Name: "müller-db"}}
+		f.Reported.GuestCount, f.Reported.Guests = &ft.GuestCount{}, []ft.GuestStatus{{Name: "Windows 10", Pair: "Windows-10"}, {Name: "müller-db"}}
 		if got := ftctl(t.Context(), f, slices.Concat(words, []string{"nobody"}, rest[c.Name()])...); got.code != exit.Usage || !strings.Contains(got.stderr, `"nobody"`) {
 			t.Errorf("%s nobody: %+v", c.CommandPath(), got)
 		}

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,13 +10,6 @@ import (
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
-
-// onHostA is a cluster whose agent is that of host-a.
-type onHostA struct{ *fake }
-
-func (onHostA) Version(context.Context) (wire.VersionInfo, error) {
-	return wire.VersionInfo{Host: "host-a"}, nil
-}
 
 func TestClientsOfLibvirtFollowAGuest(t *testing.T) {
 	dir := t.TempDir()
@@ -47,15 +39,15 @@ func TestClientsOfLibvirtFollowAGuest(t *testing.T) {
 		{"console there", "qemu+ssh://host-b/system?command=x", exit.Refused, "not a plain address"},
 		{"console there", "qemu+ssh://-x/system", exit.Refused, "not a plain address"},
 	} {
-		f := &fake{status: ft.Status{GuestCount: &ft.GuestCount{}, Guests: []ft.GuestStatus{
+		f := &fake{VersionInfo: wire.VersionInfo{Host: "host-a"}, Reported: ft.Status{GuestCount: &ft.GuestCount{}, Guests: []ft.GuestStatus{
 			{Name: "here", UUID: "u-1", Host: "host-a"},
 			{Name: "there", UUID: "u-2", Host: "host-b"},
 			{Name: "off", Host: "host-b", State: ft.ServiceOff},
 			{Name: "lost", Host: "host-c"},
 		}}}
-		f.status.Hosts = []ft.HostStatus{{Host: ft.Host{Name: "host-a"}}, {Host: ft.Host{Name: "host-b"}, HostFacts: ft.HostFacts{Libvirt: tt.uri}}}
+		f.Reported.Hosts = []ft.HostStatus{{Host: ft.Host{Name: "host-a"}}, {Host: ft.Host{Name: "host-b"}, HostFacts: ft.HostFacts{Libvirt: tt.uri}}}
 		var out output
-		code := Run(t.Context(), Options{Args: strings.Fields(tt.line), Stdout: &out, Stderr: &out, Connect: func(Target) (Cluster, error) { return onHostA{f}, nil }})
+		code := Run(t.Context(), Options{Args: strings.Fields(tt.line), Stdout: &out, Stderr: &out, Connect: func(Target) (Cluster, error) { return f, nil }})
 		if code != tt.code || !strings.Contains(out.String(), tt.want) {
 			t.Errorf("%s: exit %d, %s; want %d, %q", tt.line, code, &out, tt.code, tt.want)
 		}

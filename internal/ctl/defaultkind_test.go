@@ -11,8 +11,8 @@ import (
 func TestTheAdviceToProtectLeadsToAMirror(t *testing.T) {
 	for kind, needsFlag := range map[ft.Mechanism]bool{ft.MechanismCOLO: true, ft.MechanismMirror: false} {
 		f := withWindows()
-		f.status.DefaultKind = kind
-		summary.Fill(&f.status, []ft.GuestStatus{{Name: "db", Host: "host-a", State: ft.ServiceRunning, Protection: ft.ProtectionLevelNone, IfLost: ft.IfLost{Impact: ft.ImpactLost}}}, nil)
+		f.Reported.DefaultKind = kind
+		summary.Fill(&f.Reported, []ft.GuestStatus{{Name: "db", Host: "host-a", State: ft.ServiceRunning, Protection: ft.ProtectionLevelNone, IfLost: ft.IfLost{Impact: ft.ImpactLost}}}, nil)
 		for _, line := range []string{"guests", "status db", "switch db"} {
 			got := ftctl(t.Context(), f, strings.Fields(line)...)
 			if said := got.stdout + got.stderr; !strings.Contains(said, "ftctl protect") || strings.Contains(said, "--kind mirror") != needsFlag {

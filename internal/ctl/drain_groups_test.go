@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
@@ -14,11 +15,11 @@ import (
 func TestADrainListsItsUnsolvedProblemsOnce(t *testing.T) {
 	inTime(t, func(t *testing.T) {
 		c := withPoints()
-		c.plan.Unresolved = []ft.Problem{{Pair: "db", Code: ft.ProblemNoCapacity, Reason: "no host is large enough"}}
-		c.applyErr = &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseStalePlan, Text: "the plan is out of date"}
+		c.Proposal.Unresolved = []ft.Problem{{Pair: "db", Code: ft.ProblemNoCapacity, Reason: "no host is large enough"}}
+		c.Before = agenttest.Failing[agenttest.Applied](&ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseStalePlan, Text: "the plan is out of date"})
 		got := ftctl(t.Context(), c, "drain", "host-b", "--primaries", "--yes")
-		if len(c.applied) < 2 || strings.Count(got.stdout, "NOT SOLVED") != 1 {
-			t.Errorf("got %d plans, want several and one list of problems:\n%s%s", len(c.applied), got.stdout, got.stderr)
+		if len(agenttest.Sent[agenttest.Applied](c)) < 2 || strings.Count(got.stdout, "NOT SOLVED") != 1 {
+			t.Errorf("got %d plans, want several and one list of problems:\n%s%s", len(agenttest.Sent[agenttest.Applied](c)), got.stdout, got.stderr)
 		}
 	})
 }
@@ -62,11 +63,11 @@ func TestDrainWithMembersOfGroups(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c := &fake{status: fdmatrix.Status(s), snapshot: s, plan: plan, view: wire.RunView{Run: ft.Run{Plan: plan, Outcome: ft.RunDone, Moves: make([]ft.MoveRun, len(plan.Moves))}}}
-			for i := range c.view.Run.Moves {
-				c.view.Run.Moves[i].Phase = ft.MoveDone
+			c := &fake{Reported: fdmatrix.Status(s), Layout: s, Proposal: plan, Current: wire.RunView{Run: ft.Run{Plan: plan, Outcome: ft.RunDone, Moves: make([]ft.MoveRun, len(plan.Moves))}}}
+			for i := range c.Current.Run.Moves {
+				c.Current.Run.Moves[i].Phase = ft.MoveDone
 			}
-			c.follow = streams([]wire.RunView{c.view})
+			c.Stream = streams([]wire.RunView{c.Current})
 			got := ftctl(t.Context(), c, "drain", "host-2", "--yes")
 			if got.code != tt.code || !strings.Contains(got.stderr, tt.says) {
 				t.Errorf("exit %d, want %d, %q\n%s%s", got.code, tt.code, tt.says, got.stdout, got.stderr)

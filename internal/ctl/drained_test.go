@@ -99,19 +99,19 @@ func TestMayItBeSwitchedOff(t *testing.T) {
 			if tt.do != nil {
 				tt.do(&s)
 			}
-			c := &fake{status: fdmatrix.Status(s), snapshot: s}
-			c.status.CountInstances()
-			c.status.Controls = &ft.Controls{Drains: []ft.Control{{Target: "host-2"}}}
-			for i := range c.status.Hosts {
-				c.status.Hosts[i].Others = new(0)
+			c := &fake{Reported: fdmatrix.Status(s), Layout: s}
+			c.Reported.CountInstances()
+			c.Reported.Controls = &ft.Controls{Drains: []ft.Control{{Target: "host-2"}}}
+			for i := range c.Reported.Hosts {
+				c.Reported.Hosts[i].Others = new(0)
 			}
-			c.view.Run.Plan = ft.Plan{ID: "p-1", Moves: []ft.Move{{Pair: "vm-1"}}}
-			c.view.Run.Moves = []ft.MoveRun{{Phase: ft.MoveSkipped}}
+			c.Current.Run.Plan = ft.Plan{ID: "p-1", Moves: []ft.Move{{Pair: "vm-1"}}}
+			c.Current.Run.Moves = []ft.MoveRun{{Phase: ft.MoveSkipped}}
 			if tt.say != nil {
-				tt.say(&c.status)
+				tt.say(&c.Reported)
 			}
 			if tt.run != nil {
-				tt.run(&c.view)
+				tt.run(&c.Current)
 			}
 			for _, command := range []string{"status", "hosts"} {
 				if got := ftctl(t.Context(), c, command); !strings.Contains(got.stdout, tt.want) {

@@ -9,8 +9,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 )
@@ -29,7 +31,7 @@ func TestEventsGoOnBehindTheLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var asked []wire.EventFilter
-		f := &fake{events: func(filter wire.EventFilter) ([]ft.Event, error) {
+		f := &fake{OnEvents: func(filter wire.EventFilter) ([]ft.Event, error) {
 			asked = append(asked, filter)
 			switch len(asked) {
 			case 1:
@@ -64,11 +66,11 @@ func TestEventsGoOnBehindTheLast(t *testing.T) {
 
 // If events cannot be followed at all, the command fails immediately.
 func TestEventsThatAreRefused(t *testing.T) {
-	f := &fake{events: func(wire.EventFilter) ([]ft.Event, error) { return nil, noLeader }}
+	f := &fake{OnEvents: func(wire.EventFilter) ([]ft.Event, error) { return nil, noLeader }}
 	if got := ftctl(t.Context(), f, "events"); got.code != 4 {
 		t.Errorf("exit %d, stderr %q; want 4", got.code, got.stderr)
 	}
-	f.events = func(wire.EventFilter) ([]ft.Event, error) {
+	f.OnEvents = func(wire.EventFilter) ([]ft.Event, error) {
 		return nil, &ft.Fault{Code: ft.FaultForbidden, Text: "no access to /run/x: permission denied"}
 	}
 	if got := ftctl(t.Context(), f, "events", "-f"); got.code != 1 || !strings.HasPrefix(got.stderr, "ftctl: no access") {
@@ -164,7 +166,7 @@ func TestOperateUnsure(t *testing.T) {
 		{"not sent", &ft.Fault{Code: ft.FaultUnavailable, Text: "connection refused", NotApplied: true}, 4, "ftctl: connection refused (nothing was changed)\n"},
 		{"refused", &ft.Fault{Code: ft.FaultInput, Text: "no host"}, 2, "ftctl: no host\n"},
 	} {
-		f := &fake{operateErr: tt.err}
+		f := &fake{Before: agenttest.Failing[wire.Operation](tt.err)}
 		got := ftctl(t.Context(), f, "pause")
 		if got.code != tt.code || !strings.HasPrefix(got.stderr, tt.want) {
 			t.Errorf("%s: exit %d, %q; want %d, %q", tt.name, got.code, got.stderr, tt.code, tt.want)
@@ -172,7 +174,7 @@ func TestOperateUnsure(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	got := ftctl(ctx, &fake{operateErr: noLeader}, "cancel")
+	got := ftctl(ctx, &fake{Before: agenttest.Failing[wire.Operation](noLeader)}, "cancel")
 	if got.code != 130 || !strings.Contains(got.stderr, "the request may or may not have taken effect") {
 		t.Errorf("interrupted: exit %d, %q", got.code, got.stderr)
 	}
@@ -180,24 +182,27 @@ func TestOperateUnsure(t *testing.T) {
 
 // A plan may be named by the first letters of its id wherever one is named.
 func TestCancelByTheFirstLetters(t *testing.T) {
-	plans := wire.PlanList{Stored: []ft.StoredPlan{{Plan: ft.Plan{ID: "p-3f2a"}}, {Plan: ft.Plan{ID: "p-77aa"}}, {Plan: ft.Plan{ID: "p-77bb"}}}}
+	plans := []ft.StoredPlan{{Plan: ft.Plan{ID: "p-3f2a"}}, {Plan: ft.Plan{ID: "p-77aa"}}, {Plan: ft.Plan{ID: "p-77bb"}}}
 	for _, tt := range []struct{ line, sent string }{
-		{"cancel 3f", "p-3f2a"}, {"plan cancel p-3", "p-3f2a"}, {"cancel p-77aa", "p-77aa"}, {"cancel 77", "none"}, {"cancel", ""}, {"cancel p-0", "p-0"},
+		{"cancel 3f", "p-3f2a"}, {"plan cancel p-3", "p-3f2a"}, {"cancel p-77aa", "p-77aa"}, {"cancel 77", "none"}, {"cancel", ""},
 	} {
-		c := &fake{plans: plans}
+		c := &fake{Ledger: ledger.Ledger{Plans: plans}}
 		got := ftctl(t.Context(), c, strings.Fields(tt.line)...)
 		sent := "none"
-		if len(c.said) > 0 {
-			sent = c.said[0].Target
+		if len(agenttest.Sent[wire.Operation](c)) > 0 {
+			sent = agenttest.Sent[wire.Operation](c)[0].Target
 		}
 		if sent != tt.sent || (got.code == 0) != (sent != "none") {
 			t.Errorf("%s: sent %q, exit %d, %s; want %q", tt.line, sent, got.code, got.stderr, tt.sent)
 		}
 	}
+	if got := ftctl(t.Context(), &fake{}, "cancel", "p-0"); got.code != exit.Usage || !strings.Contains(got.stderr, `no plan "p-0" is stored`) {
+		t.Errorf("got %+v, want the leader's answer about an unknown plan", got)
+	}
 }
 
 func TestHistoryOfAPairThatIsMisspelt(t *testing.T) {
-	c := &fake{history: wire.History{Record: ft.ComplianceHistory{Pairs: []ft.PairExposure{{Pair: "vm-1"}, {Pair: "vm-2"}}}}}
+	c := &fake{Ledger: ledger.Ledger{Compliance: ft.ComplianceHistory{Pairs: []ft.PairExposure{{Pair: "vm-1"}, {Pair: "vm-2"}}}}}
 	if got := ftctl(t.Context(), c, "history", "vm1"); got.code != exit.Usage || !strings.Contains(got.stderr, "did you mean vm-1?") {
 		t.Errorf("exit %d, %s", got.code, got.stderr)
 	}
@@ -214,9 +219,9 @@ func TestCheckSuggestsAFlag(t *testing.T) {
 
 // While the view is unsettled, the leader records no change of a pair.
 func TestHistoryThatIsNotRecorded(t *testing.T) {
-	c := &fake{history: wire.History{Record: ft.ComplianceHistory{Pairs: []ft.PairExposure{{Pair: "vm-1"}}}}, events: func(wire.EventFilter) ([]ft.Event, error) { return nil, nil }}
+	c := &fake{Ledger: ledger.Ledger{Compliance: ft.ComplianceHistory{Pairs: []ft.PairExposure{{Pair: "vm-1"}}}}}
 	for _, why := range []string{"", "no fresh report from host-c"} {
-		c.status.Unsettled = why
+		c.Reported.Unsettled = why
 		for _, line := range []string{"history", "history vm-1", "history -o json"} {
 			got := ftctl(t.Context(), c, strings.Fields(line)...)
 			if got.code != 0 || strings.Contains(got.stdout, "no fresh report from host-c") != (why != "") || strings.Contains(got.stdout, "NOT RECORDING") != (why != "" && !strings.Contains(line, "json")) {

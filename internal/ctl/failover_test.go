@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -34,10 +35,10 @@ func TestAFailoverSaysWhatItChanges(t *testing.T) {
 		{args: "--all --outdated", is: old, code: exit.Usage, says: "requires a single guest"},
 	} {
 		inTime(t, func(t *testing.T) {
-			c := &fake{standing: []wire.FailoverView{tt.is, standing(ft.FailoverDone, "")}}
+			c := &fake{FailoverViews: []wire.FailoverView{tt.is, standing(ft.FailoverDone, "")}}
 			got := ftctl(t.Context(), c, strings.Fields("failover "+tt.args)...)
-			if got.code != tt.code || !strings.Contains(got.stdout+got.stderr, tt.says) || (len(c.failovers) > 0) != tt.begins {
-				t.Errorf("%s: %d, %q, %q, began %v; want %d and %q", tt.args, got.code, got.stdout, got.stderr, c.failovers, tt.code, tt.says)
+			if got.code != tt.code || !strings.Contains(got.stdout+got.stderr, tt.says) || (len(agenttest.Sent[wire.FailoverRequest](c)) > 0) != tt.begins {
+				t.Errorf("%s: %d, %q, %q, began %v; want %d and %q", tt.args, got.code, got.stdout, got.stderr, agenttest.Sent[wire.FailoverRequest](c), tt.code, tt.says)
 			}
 		})
 	}
@@ -58,7 +59,7 @@ func TestAnUnreadyReplicaIsShown(t *testing.T) {
 	for range 50 { // so that the status lists only the pairs that need attention
 		s.Pairs = append(s.Pairs, ft.PairStatus{Name: "db", Status: ft.PairCompliant})
 	}
-	if got := ftctl(t.Context(), &fake{status: s}, "status").stdout; !strings.Contains(got, "DEGRADED 1") || !strings.Contains(got, why) {
+	if got := ftctl(t.Context(), &fake{Reported: s}, "status").stdout; !strings.Contains(got, "DEGRADED 1") || !strings.Contains(got, why) {
 		t.Errorf("the status of a large cluster:\n%s", got)
 	}
 }
@@ -66,11 +67,11 @@ func TestAnUnreadyReplicaIsShown(t *testing.T) {
 func TestAFailoverWarnsOfAGuestThatStandsInAtTheArchive(t *testing.T) {
 	for _, args := range []string{"Windows-10", "--all"} {
 		f := withWindows()
-		f.standing = []wire.FailoverView{{Pair: "Windows-10", Mode: "confirm", To: "host-b", Protection: &ft.PairProtection{}}}
-		f.status.Hosts[0].State, f.status.Pairs[0].Lost = ft.StateDead, ft.LostPrimary
-		f.status.Guests = []ft.GuestStatus{{Name: "Windows 10", UUID: "u-1", Pair: "Windows-10"}}
-		f.status.Archives = []ft.Archive{{Name: "far"}}
-		f.status.Archives[0].RecoveryInstances = []ft.RecoveryInstance{{Of: "u-1", Running: true, Connected: true}}
+		f.FailoverViews = []wire.FailoverView{{Pair: "Windows-10", Mode: "confirm", To: "host-b", Protection: &ft.PairProtection{}}}
+		f.Reported.Hosts[0].State, f.Reported.Pairs[0].Lost = ft.StateDead, ft.LostPrimary
+		f.Reported.Guests = []ft.GuestStatus{{Name: "Windows 10", UUID: "u-1", Pair: "Windows-10"}}
+		f.Reported.Archives = []ft.Archive{{Name: "far"}}
+		f.Reported.Archives[0].RecoveryInstances = []ft.RecoveryInstance{{Of: "u-1", Running: true, Connected: true}}
 		if got := ftctl(t.Context(), f, "failover", args, "--dry-run"); !strings.Contains(got.stderr, "has newer data on the archive far") {
 			t.Errorf("%s: got %+v, want a warning", args, got)
 		}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -32,13 +33,13 @@ func TestFenceCommand(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			inTime(t, func(t *testing.T) {
-				c := &fake{fencing: tt.is}
+				c := &fake{FenceViews: tt.is}
 				got := ftctl(t.Context(), c, strings.Fields(tt.args)...)
 				if got.code != tt.code || !strings.HasSuffix(got.stdout, tt.stdout) || !strings.HasPrefix(got.stderr, tt.stderr) {
 					t.Errorf("%d, %q, %q; want %d, %q, %q", got.code, got.stdout, got.stderr, tt.code, tt.stdout, tt.stderr)
 				}
-				if len(c.fences) != 1 || c.fences[0] != (wire.FenceRequest{Host: "host-b", By: "ann@host-a"}) {
-					t.Errorf("asked %+v", c.fences)
+				if len(agenttest.Sent[wire.FenceRequest](c)) != 1 || agenttest.Sent[wire.FenceRequest](c)[0] != (wire.FenceRequest{Host: "host-b", By: "ann@host-a"}) {
+					t.Errorf("asked %+v", agenttest.Sent[wire.FenceRequest](c))
 				}
 			})
 		})
@@ -48,7 +49,7 @@ func TestFenceCommand(t *testing.T) {
 // If a device says off for a host that is alive, it belongs to another machine.
 func TestFenceTestFindsTheWrongMachine(t *testing.T) {
 	for state, code := range map[ft.HostState]int{ft.StateAlive: 1, ft.StateDead: 0} {
-		c := &fake{fencing: []wire.FenceView{{Host: "host-b", By: "host-a", State: state, Devices: []ft.FenceDevice{{Agent: "fence_x", Power: ft.PowerOff}}}}}
+		c := &fake{FenceViews: []wire.FenceView{{Host: "host-b", By: "host-a", State: state, Devices: []ft.FenceDevice{{Agent: "fence_x", Power: ft.PowerOff}}}}}
 		got := ftctl(t.Context(), c, "fence", "--test", "host-b")
 		if got.code != code || strings.Contains(got.stdout, "another machine") != (code == 1) {
 			t.Errorf("a host that is %v: %d, %q", state, got.code, got.stdout)

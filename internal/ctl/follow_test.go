@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
@@ -74,30 +75,20 @@ func streams(all ...[]wire.RunView) func(context.Context, func(wire.RunView) err
 	}
 }
 
-// checking is a cluster that accepts the dry run of a plan's start, and does not count it.
-type checking struct{ *fake }
-
-func (c checking) Apply(ctx context.Context, plan string, r wire.ApplyRequest) error {
-	if api.IsDryRun(ctx) {
-		return nil
-	}
-	return c.fake.Apply(ctx, plan, r)
-}
-
 // running returns a cluster in which twoMoves is running, and has the given stream.
 func running(follow func(context.Context, func(wire.RunView) error) error) *fake {
-	return &fake{view: at(ft.RunRunning, moving, waiting, 0), follow: follow}
+	return &fake{Current: at(ft.RunRunning, moving, waiting, 0), Stream: follow}
 }
 
 func TestRebalanceTellsTheStory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
-		f.follow = streams(
+		f := &fake{Proposal: twoMoves, Reported: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
+		f.Stream = streams(
 			[]wire.RunView{at(ft.RunRunning, moving, waiting, 0), at(ft.RunRunning, moving, waiting, 3), at(ft.RunRunning, moving, waiting, 42)},
 			// The leader has changed: the new one begins with the present state.
 			[]wire.RunView{at(ft.RunRunning, moving, waiting, 42), at(ft.RunRunning, done, moving, 99), at(ft.RunDone, done, done, 0)},
 		)
-		got := ftctl(t.Context(), checking{f}, "rebalance", "--yes")
+		got := ftctl(t.Context(), f, "rebalance", "--yes")
 		_, story, _ := strings.Cut(got.stdout, "both instances there; swaps with vm-1\n")
 		want := `
 move 1 vm-1s host-b -> host-c: migrating 0 %
@@ -110,8 +101,8 @@ move 2 vm-2s host-c -> host-b: done
 		if diff := cmp.Diff(want, story); diff != "" || got.code != 0 || got.stderr != "" {
 			t.Errorf("exit %d, stderr %q, stdout (-want +got):\n%s", got.code, got.stderr, diff)
 		}
-		if diff := cmp.Diff([]string{"p-1"}, f.applied); diff != "" || f.by != "ann@host-a" {
-			t.Errorf("applied by %q (-want +got):\n%s", f.by, diff)
+		if diff := cmp.Diff([]agenttest.Applied{{Plan: "p-1", By: "ann@host-a"}}, agenttest.Sent[agenttest.Applied](f)); diff != "" {
+			t.Errorf("applied (-want +got):\n%s", diff)
 		}
 	})
 }
@@ -119,13 +110,13 @@ move 2 vm-2s host-c -> host-b: done
 // If a plan leaves something undone, the leader continues with another plan, which is watched too.
 func TestFollowUpIsWatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
+		f := &fake{Proposal: twoMoves, Reported: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
 		first, second := at(ft.RunPartly, done, ft.MoveFailed, 0), at(ft.RunDone, done, done, 0)
 		second.Run.Plan.ID, second.Run.Follows = "p-2", first.Run.Name()
 		second.Run.Started = time.Now()
 		second.Run.Ended = second.Run.Started.Add(90 * time.Second)
-		f.follow, f.view = streams([]wire.RunView{first}, []wire.RunView{second}), second
-		got := ftctl(t.Context(), checking{f}, "rebalance", "--yes")
+		f.Stream, f.Current = streams([]wire.RunView{first}, []wire.RunView{second}), second
+		got := ftctl(t.Context(), f, "rebalance", "--yes")
 		if got.code != 0 || !strings.Contains(got.stdout, "1 move done, 1 failed; plan p-2 continues with the rest: 2 moves\n") ||
 			!strings.HasSuffix(got.stdout, "2 moves done, 0 failed; 2 of 2 guests compliant; it took 1m30s\n") {
 			t.Errorf("exit %d, stderr %q, stdout %q", got.code, got.stderr, got.stdout)
@@ -154,22 +145,22 @@ func TestWhatTheLeaderStillDoesIsTold(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
+				f := &fake{Proposal: twoMoves, Reported: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
 				first, second := at(ft.RunPartly, done, ft.MoveFailed, 0), at(ft.RunDone, done, done, 0)
 				second.Run.Plan.ID, second.Run.Follows = "p-2", first.Run.Name()
-				f.follow, f.view = streams([]wire.RunView{first}, []wire.RunView{second}), first
+				f.Stream, f.Current = streams([]wire.RunView{first}, []wire.RunView{second}), first
 				if tt.until {
-					f.view.RepairedUntil = time.Now().Add(10 * time.Minute)
+					f.Current.RepairedUntil = time.Now().Add(10 * time.Minute)
 				}
 				if tt.after > 0 {
 					time.AfterFunc(tt.after, func() {
-						f.mu.Lock()
-						defer f.mu.Unlock()
-						f.view = second
+						f.Lock()
+						defer f.Unlock()
+						f.Current = second
 					})
 				}
 				start := time.Now()
-				got := ftctl(t.Context(), checking{f}, "rebalance", "--yes")
+				got := ftctl(t.Context(), f, "rebalance", "--yes")
 				if got.code != tt.code || !strings.Contains(got.stdout, tt.stdout) || !strings.Contains(got.stderr, tt.stderr) {
 					t.Errorf("exit %d, stderr %q, stdout %q; want %d, %q, %q", got.code, got.stderr, got.stdout, tt.code, tt.stderr, tt.stdout)
 				}
@@ -186,9 +177,9 @@ func TestFailedMoveFailsTheCommand(t *testing.T) {
 }
 
 func failedMove(t *testing.T) {
-	f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 1, NonCompliant: 1}}}
-	f.follow = streams([]wire.RunView{at(ft.RunPartly, done, ft.MoveFailed, 0)})
-	got := ftctl(t.Context(), checking{f}, "rebalance", "--yes")
+	f := &fake{Proposal: twoMoves, Reported: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 1, NonCompliant: 1}}}
+	f.Stream = streams([]wire.RunView{at(ft.RunPartly, done, ft.MoveFailed, 0)})
+	got := ftctl(t.Context(), f, "rebalance", "--yes")
 	want := "move 2 vm-2s host-c -> host-b: failed (no-room); memory 2 GiB short\n1 move done, 1 failed; 1 of 2 guests compliant\n"
 	if got.code != 1 || !strings.HasSuffix(got.stdout, want) || !strings.Contains(got.stderr, "ftctl: plan p-1: 1 of 2 moves not completed\n") {
 		t.Errorf("exit %d, stderr %q, stdout %q; want 1, the reason", got.code, got.stderr, got.stdout)
@@ -199,7 +190,7 @@ func failedMove(t *testing.T) {
 func TestInterruptStopsOnlyTheWatching(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	f := running(nil)
-	f.follow = func(ctx context.Context, each func(wire.RunView) error) error {
+	f.Stream = func(ctx context.Context, each func(wire.RunView) error) error {
 		if err := each(at(ft.RunRunning, moving, waiting, 10)); err != nil {
 			return err
 		}
@@ -243,7 +234,7 @@ func TestFollowBearsALongSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := 0
 		f := running(nil)
-		f.follow = func(ctx context.Context, each func(wire.RunView) error) error {
+		f.Stream = func(ctx context.Context, each func(wire.RunView) error) error {
 			if n++; n == 10 {
 				return each(at(ft.RunDone, done, done, 0))
 			}
@@ -276,12 +267,13 @@ func TestFollowStopsAtAFinalAnswer(t *testing.T) {
 // Without an answer to Apply the plan may be running: the result is unknown, not failed.
 func TestApplyWithoutAnswerIsUnknown(t *testing.T) {
 	for _, err := range []error{io.ErrUnexpectedEOF, &ft.Fault{Code: ft.FaultUnavailable, Text: "connection reset"}} {
-		got := ftctl(t.Context(), checking{&fake{plan: twoMoves, applyErr: err}}, "rebalance", "--yes")
+		got := ftctl(t.Context(), &fake{Proposal: twoMoves, Before: agenttest.Failing[agenttest.Applied](err)}, "rebalance", "--yes")
 		if got.code != 4 || !strings.Contains(got.stderr, "may have started") {
 			t.Errorf("%v: exit %d, stderr %q; want 4 and that it may have started", err, got.code, got.stderr)
 		}
 	}
-	got := ftctl(t.Context(), &fake{plan: twoMoves, applyErr: &ft.Fault{Code: ft.FaultRefused, Text: "stale plan", Hint: "plan again"}}, "rebalance", "--yes")
+	stale := &ft.Fault{Code: ft.FaultRefused, Text: "stale plan", Hint: "plan again"}
+	got := ftctl(t.Context(), &fake{Proposal: twoMoves, Before: agenttest.Failing[agenttest.Applied](stale)}, "rebalance", "--yes")
 	if want := "ftctl: stale plan\nftctl: hint: plan again\n"; got.code != 5 || got.stderr != want {
 		t.Errorf("exit %d, stderr %q; want 5, %q", got.code, got.stderr, want)
 	}
@@ -289,17 +281,17 @@ func TestApplyWithoutAnswerIsUnknown(t *testing.T) {
 
 // Nothing is moved unless a person, or --yes, has confirmed it.
 func TestNoTerminalNoMove(t *testing.T) {
-	f := &fake{plan: twoMoves}
-	got := ftctl(t.Context(), checking{f}, "rebalance")
-	if got.code != 2 || len(f.applied) != 0 || !strings.Contains(got.stderr, "--yes") {
-		t.Errorf("exit %d, stderr %q, applied %v; want 2, a hint, nothing", got.code, got.stderr, f.applied)
+	f := &fake{Proposal: twoMoves}
+	got := ftctl(t.Context(), f, "rebalance")
+	if got.code != 2 || len(agenttest.Sent[agenttest.Applied](f)) != 0 || !strings.Contains(got.stderr, "--yes") {
+		t.Errorf("exit %d, stderr %q, applied %v; want 2, a hint, nothing", got.code, got.stderr, agenttest.Sent[agenttest.Applied](f))
 	}
 }
 
 func TestRebalanceJSONIsTheRunAlone(t *testing.T) {
-	f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
-	f.follow = streams([]wire.RunView{at(ft.RunDone, done, done, 0)})
-	got := ftctl(t.Context(), checking{f}, "rebalance", "--yes", "-o", "json")
+	f := &fake{Proposal: twoMoves, Reported: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
+	f.Stream = streams([]wire.RunView{at(ft.RunDone, done, done, 0)})
+	got := ftctl(t.Context(), f, "rebalance", "--yes", "-o", "json")
 	want, err := ui.EncodeJSON(struct {
 		wire.RunView
 		Changed bool `json:"changed"`
@@ -313,27 +305,27 @@ func TestRebalanceJSONIsTheRunAlone(t *testing.T) {
 }
 
 // staleOnce is a cluster that changes between the check of the first plan and its start.
-type staleOnce struct{ checking }
+type staleOnce struct{ *fake }
 
 func (c staleOnce) Apply(ctx context.Context, plan string, r wire.ApplyRequest) error {
-	if len(c.asked) == 1 && !api.IsDryRun(ctx) {
+	if len(agenttest.Sent[wire.PlanRequest](c.fake)) == 1 && !api.IsDryRun(ctx) {
 		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseStalePlan, Text: "plan p-1 is stale"}
 	}
-	return c.checking.Apply(ctx, plan, r)
+	return c.fake.Apply(ctx, plan, r)
 }
 
 func TestRebalanceShowsANewPlanInsteadOfAStaleOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{plan: twoMoves, follow: streams([]wire.RunView{at(ft.RunDone, done, done, 0)})}
-		got := ftctl(t.Context(), staleOnce{checking{f}}, "rebalance", "--yes")
-		if got.code != 0 || strings.Count(got.stdout, "PLAN p-1") != 2 || len(f.applied) != 1 {
-			t.Errorf("got %+v after applying %v", got, f.applied)
+		f := &fake{Proposal: twoMoves, Stream: streams([]wire.RunView{at(ft.RunDone, done, done, 0)})}
+		got := ftctl(t.Context(), staleOnce{f}, "rebalance", "--yes")
+		if got.code != 0 || strings.Count(got.stdout, "PLAN p-1") != 2 || len(agenttest.Sent[agenttest.Applied](f)) != 1 {
+			t.Errorf("got %+v after applying %v", got, agenttest.Sent[agenttest.Applied](f))
 		}
 	})
 }
 
 // oldLeader is a cluster whose leader does not know the action.
-type oldLeader struct{ checking }
+type oldLeader struct{ *fake }
 
 func (oldLeader) Submit(context.Context, wire.Submission) (wire.OperationStatus, error) {
 	return wire.OperationStatus{}, &ft.Fault{Code: ft.FaultRefused, Text: `the leader's ftagent does not know the action "rebalance"`}
@@ -341,20 +333,20 @@ func (oldLeader) Submit(context.Context, wire.Submission) (wire.OperationStatus,
 
 func TestRebalanceWorksWithALeaderThatDoesNotKnowIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{plan: twoMoves, follow: streams([]wire.RunView{at(ft.RunRunning, moving, waiting, 0), at(ft.RunDone, done, done, 0)})}
+		f := &fake{Proposal: twoMoves, Stream: streams([]wire.RunView{at(ft.RunRunning, moving, waiting, 0), at(ft.RunDone, done, done, 0)})}
 		var out strings.Builder
 		code := Run(t.Context(), Options{
 			Args: []string{"rebalance", "--yes"}, Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" },
-			Connect: func(Target) (Cluster, error) { return oldLeader{checking{f}}, nil },
+			Connect: func(Target) (Cluster, error) { return oldLeader{f}, nil },
 		})
-		if code != 0 || len(f.applied) != 1 || !strings.HasSuffix(out.String(), "2 moves done, 0 failed\n") {
-			t.Errorf("exit %d after applying %v: %s", code, f.applied, out.String())
+		if code != 0 || len(agenttest.Sent[agenttest.Applied](f)) != 1 || !strings.HasSuffix(out.String(), "2 moves done, 0 failed\n") {
+			t.Errorf("exit %d after applying %v: %s", code, agenttest.Sent[agenttest.Applied](f), out.String())
 		}
 	})
 }
 
 func TestWriteErrorEndsTheWatching(t *testing.T) {
-	f := &fake{follow: streams([]wire.RunView{at(ft.RunRunning, moving, waiting, 1), at(ft.RunDone, done, done, 0)})}
+	f := &fake{Stream: streams([]wire.RunView{at(ft.RunRunning, moving, waiting, 1), at(ft.RunDone, done, done, 0)})}
 	a := newApp(Options{Stdout: full{}})
 	a.target.Timeout = time.Second
 	if _, err := a.followRun(t.Context(), f, "p-1", a.Progress()); !errors.Is(err, errFull) {

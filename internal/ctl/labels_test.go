@@ -32,7 +32,7 @@ func TestColumnsLeftOut(t *testing.T) {
 		{"", "3 columns (Status, Power Feed, Device)", []string{"room=2"}},
 		{"--label power-feed", "2 columns (Status, Device)", []string{"room=2", "power-feed=feed-A"}},
 	} {
-		got := ftctl(t.Context(), &fake{snapshot: s}, append([]string{"labels", table}, strings.Fields(tt.flags)...)...)
+		got := ftctl(t.Context(), &fake{Layout: s}, append([]string{"labels", table}, strings.Fields(tt.flags)...)...)
 		for _, text := range append(tt.says, "left out: "+tt.left) {
 			if got.code != 0 || !strings.Contains(got.stdout, text) {
 				t.Errorf("labels %s: exit %d, without %q\n%s%s", tt.flags, got.code, text, got.stdout, got.stderr)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/agent/agenttest"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -23,16 +25,16 @@ func withPoints() *fake {
 	}
 	done := standing(ft.FailoverDone, "")
 	done.Protection, done.To, done.Mode = protection, "host-b", "confirm"
-	f := &fake{standing: []wire.FailoverView{done}}
-	f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}, Protection: protection, Lost: ft.LostPrimary}}
-	f.snapshot = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}
+	f := &fake{FailoverViews: []wire.FailoverView{done}}
+	f.Reported.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}, Protection: protection, Lost: ft.LostPrimary}}
+	f.Layout = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}
 	for _, h := range []ft.HostID{"host-a", "host-b"} {
-		f.snapshot.Hosts = append(f.snapshot.Hosts, ft.Host{Name: h, Labels: ft.Labels{Rack: string(h)}})
+		f.Layout.Hosts = append(f.Layout.Hosts, ft.Host{Name: h, Labels: ft.Labels{Rack: string(h)}})
 	}
-	f.plan = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", From: "host-b"}}}
-	f.protecting = wire.Protecting{Pair: "web", Host: "host-a", Kind: ft.MechanismMirror, Notes: protection.LeftOn("host-a")}
-	f.all = func(wire.ProtectAllRequest) wire.ProtectAll {
-		lacksSecondary := len(f.status.Pairs[0].Secondaries) == 0
+	f.Proposal = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", From: "host-b"}}}
+	f.Protecting = wire.Protecting{Pair: "web", Host: "host-a", Kind: ft.MechanismMirror, Notes: protection.LeftOn("host-a")}
+	f.OnProtectAll = func(wire.ProtectAllRequest) wire.ProtectAll {
+		lacksSecondary := len(f.Reported.Pairs[0].Secondaries) == 0
 		return wire.ProtectAll{Guests: []wire.Protectable{{Guest: "web", Host: "host-a", To: "host-b", Paired: lacksSecondary}}}
 	}
 	return f
@@ -55,8 +57,8 @@ func TestCommandsNameWhatStaysBehind(t *testing.T) {
 			inTime(t, func(t *testing.T) {
 				f := withPoints()
 				got := ftctl(t.Context(), f, strings.Fields(command+more)...)
-				if got.code != code || len(f.failovers) > 0 {
-					t.Errorf("%s%s: exit %d after %d failovers, want %d after none\n%s", command, more, got.code, len(f.failovers), code, got.stderr)
+				if got.code != code || len(agenttest.Sent[wire.FailoverRequest](f)) > 0 {
+					t.Errorf("%s%s: exit %d after %d failovers, want %d after none\n%s", command, more, got.code, len(agenttest.Sent[wire.FailoverRequest](f)), code, got.stderr)
 				}
 				for _, line := range want {
 					if !strings.Contains(got.stdout, line) {
@@ -88,6 +90,9 @@ func (b *backedUp) FailoverStatus(ctx context.Context, pair string) (wire.Failov
 }
 
 func (b *backedUp) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+	if api.IsDryRun(ctx) {
+		return b.fake.StartFailover(ctx, r)
+	}
 	b.broken = b.broken || b.lasts > 0 || b.again == 0 && b.resync > 0
 	if b.lasts, b.again = b.again, 0; b.lasts == 0 {
 		return b.fake.StartFailover(ctx, r)
@@ -128,7 +133,7 @@ func TestCommandsNameWhatANewReplicaMayRemove(t *testing.T) {
 		for _, more := range []string{"", " --dry-run"} {
 			inTime(t, func(t *testing.T) {
 				f := withPoints()
-				f.status.Pairs[0].Secondaries, f.plan.Moves[0].From, f.plan.Moves[0].To = nil, "", "host-b"
+				f.Reported.Pairs[0].Secondaries, f.Proposal.Moves[0].From, f.Proposal.Moves[0].To = nil, "", "host-b"
 				got := ftctl(t.Context(), f, strings.Fields(command+more)...)
 				for _, name := range []string{`snapshots ("there")`, `backup checkpoints on host-b ("sunday")`} {
 					if strings.Count(got.stdout, name) != 1 {

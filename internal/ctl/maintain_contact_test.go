@@ -21,9 +21,9 @@ type through struct {
 }
 
 func (a through) gone() error {
-	a.lock.Lock()
-	defer a.lock.Unlock()
-	if a.dead[a.host] {
+	a.Lock()
+	defer a.Unlock()
+	if a.Host(a.host).State == ft.StateDead {
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: string(a.host) + " does not answer"}
 	}
 	return nil
@@ -47,11 +47,10 @@ func (a through) Operate(ctx context.Context, o wire.Operation) (wire.OperationR
 func TestRoundLosesItsContact(t *testing.T) {
 	for contact, next := range map[string]string{"host-2": "host-1", "host-2:7950": "host-1:7950"} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fleet{}
-			f.snapshot = numbered(3, 3, 0)
+			f := newFleet(numbered(3, 3, 0))
 			f.before = func(f *fleet, o wire.Operation) {
 				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
-					f.dead, f.before = map[ft.HostID]bool{"host-2": true}, nil
+					f.Host("host-2").State, f.before = ft.StateDead, nil
 				}
 			}
 			var asked sync.Map
@@ -68,7 +67,7 @@ func TestRoundLosesItsContact(t *testing.T) {
 				},
 			})
 			_, other := asked.Load(next)
-			if is := f.ledger.Controls.Maintenance; code != exit.Failed || is.Phase != ft.MaintenanceStopped || !strings.Contains(is.Detail, "host-2 is dead") || !other {
+			if is := f.Ledger.Controls.Maintenance; code != exit.Failed || is.Phase != ft.MaintenanceStopped || !strings.Contains(is.Detail, "host-2 is dead") || !other {
 				t.Errorf("exit %d, %v, %s was asked: %v\n%s", code, is, next, other, out.String())
 			}
 		})

@@ -29,21 +29,20 @@ func TestResumeAfterAnInterrupt(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				program, ran := logged(t, "")
 				ctx, cancel := context.WithCancel(t.Context())
-				f := &fleet{}
-				f.snapshot = numbered(3, 3, 0)
+				f := newFleet(numbered(3, 3, 0))
 				f.before = func(f *fleet, o wire.Operation) {
 					if o.Do == ledger.EntryMaintain && len(o.Maintenance.Worked) > 0 {
 						cancel()
-						f.away, f.before = time.Now().Add(tt.away), nil
+						f.LeaderlessUntil, f.before = time.Now().Add(tt.away), nil
 					}
 				}
 				got := ftctl(ctx, f, "maintain", "--all", "--each", program, "--yes")
-				if is := f.ledger.Controls.Maintenance; got.code != exit.Interrupted || is.Phase != tt.phase || !strings.Contains(got.stderr, "ftctl maintain "+tt.resume+" to continue the round") {
+				if is := f.Ledger.Controls.Maintenance; got.code != exit.Interrupted || is.Phase != tt.phase || !strings.Contains(got.stderr, "ftctl maintain "+tt.resume+" to continue the round") {
 					t.Fatalf("exit %d, %v, want %v, %s\n%s", got.code, is, tt.phase, tt.resume, got.stderr)
 				}
 				time.Sleep(tt.away)
 				got = ftctl(t.Context(), f, append([]string{"maintain"}, strings.Fields(tt.resume)...)...)
-				if is := f.ledger.Controls.Maintenance; got.code != 0 || is.Phase != ft.MaintenanceDone || ran() != "host-2 host-3 host-1" {
+				if is := f.Ledger.Controls.Maintenance; got.code != 0 || is.Phase != ft.MaintenanceDone || ran() != "host-2 host-3 host-1" {
 					t.Errorf("exit %d, %v, it ran for %s\n%s%s", got.code, is, ran(), got.stdout, got.stderr)
 				}
 			})
@@ -64,8 +63,7 @@ func TestRoundIsControlledFromElsewhere(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				program, ran := logged(t, "")
-				f := &fleet{}
-				f.snapshot = numbered(3, 3, 0)
+				f := newFleet(numbered(3, 3, 0))
 				var elsewhere sync.WaitGroup
 				f.before = func(f *fleet, o wire.Operation) {
 					if o.Do != ledger.EntryMaintain || o.Maintenance.Phase != ft.MaintenanceReturning {
@@ -83,7 +81,7 @@ func TestRoundIsControlledFromElsewhere(t *testing.T) {
 				}
 				got := ftctl(t.Context(), f, "maintain", "--all", "--each", program, "--yes")
 				elsewhere.Wait() // abort ends the round first, and then its drains
-				if is := f.ledger.Controls; got.code != 0 || is.Maintenance.Phase != tt.phase || len(is.Drains) > 0 || ran() != tt.ran {
+				if is := f.Ledger.Controls; got.code != 0 || is.Maintenance.Phase != tt.phase || len(is.Drains) > 0 || ran() != tt.ran {
 					t.Errorf("exit %d, %v, drains %v, it ran for %s, want %v, %s\n%s%s", got.code, is.Maintenance, is.Drains, ran(), tt.phase, tt.ran, got.stdout, got.stderr)
 				}
 			})
@@ -95,14 +93,14 @@ func TestRoundIsControlledFromElsewhere(t *testing.T) {
 func TestResumeKeepsTheMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		program, ran := logged(t, "exit 1")
-		f := &fleet{voters: []ft.HostID{"host-1", "host-2", "host-3"}}
-		f.snapshot = numbered(3, 3, 0)
+		f := newFleet(numbered(3, 3, 0))
+		f.VoterHosts = []ft.HostID{"host-1", "host-2", "host-3"}
 		if got := ftctl(t.Context(), f, "maintain", "host-2", "--each", program, "--yes"); got.code != exit.Failed {
 			t.Fatalf("%+v", got)
 		}
-		f.dead = map[ft.HostID]bool{"host-3": true}
+		f.Host("host-3").State = ft.StateDead
 		got := ftctl(t.Context(), f, "maintain", "resume")
-		if is := f.ledger.Controls.Maintenance; got.code != exit.Failed || ran() != "host-2" || !strings.Contains(is.Detail, "1 of 3 voters would be stopped") {
+		if is := f.Ledger.Controls.Maintenance; got.code != exit.Failed || ran() != "host-2" || !strings.Contains(is.Detail, "1 of 3 voters would be stopped") {
 			t.Errorf("exit %d, %v, it ran for %s: want it refused", got.code, is, ran())
 		}
 	})
@@ -111,9 +109,8 @@ func TestResumeKeepsTheMajority(t *testing.T) {
 // If the machine of a paused round is lost, resume says so instead of waiting for it.
 func TestResumeWithoutItsMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fleet{}
-		f.snapshot = numbered(3, 3, 0)
-		if err := f.apply(wire.Operation{Do: ledger.EntryMaintain, Maintenance: &ft.Maintenance{
+		f := newFleet(numbered(3, 3, 0))
+		if err := f.Write(t.Context(), ledger.Entry{Kind: ledger.EntryMaintain, Maintenance: &ft.Maintenance{
 			Count: 1, Each: "true", On: "adm9, process 7", Batches: [][]ft.HostID{{"host-2"}}, Phase: ft.MaintenancePaused,
 		}}); err != nil {
 			t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
@@ -20,11 +21,14 @@ type lockstep struct {
 	did []string
 }
 
-func (l *lockstep) pair() *ft.Pair { return &l.snapshot.Pairs[0] }
+func (l *lockstep) pair() *ft.Pair { return &l.Layout.Pairs[0] }
 
-func (l *lockstep) StartFailover(_ context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
-	l.lock.Lock()
-	defer l.lock.Unlock()
+func (l *lockstep) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+	if api.IsDryRun(ctx) {
+		return l.fleet.StartFailover(ctx, r)
+	}
+	l.Lock()
+	defer l.Unlock()
 	p := l.pair()
 	l.did = append(l.did, "switch to "+string(p.FirstSecondary().Host))
 	if !r.Switch || r.Pair != p.Name {
@@ -35,21 +39,20 @@ func (l *lockstep) StartFailover(_ context.Context, r wire.FailoverRequest) (wir
 }
 
 func (l *lockstep) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
-	l.lock.Lock()
-	defer l.lock.Unlock()
+	l.Lock()
 	l.did = append(l.did, "protect")
 	l.pair().Secondaries = []ft.Instance{{Domain: "web", Host: "host-3"}}
+	l.Unlock()
 	return l.fleet.WantReplicas(ctx, r)
 }
 
 // The guest of a COLO pair leaves the host by a switch, and gets a new secondary before the host is worked on.
 func TestRoundWithACOLOPair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lockstep{fleet: &fleet{}}
-		l.snapshot = numbered(3, 3, 1)
+		l := &lockstep{fleet: newFleet(numbered(3, 3, 1))}
 		*l.pair() = ft.Pair{Name: "web", Mechanism: ft.MechanismCOLO, Demand: l.pair().Demand, Primary: &ft.Instance{Domain: "web", Host: "host-2"}, Secondaries: []ft.Instance{{Domain: "web", Host: "host-1"}}}
-		l.view = wire.RunView{Run: ft.Run{Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
-		l.follow = streams([]wire.RunView{l.view})
+		l.Current = wire.RunView{Run: ft.Run{Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
+		l.Stream = streams([]wire.RunView{l.Current})
 		l.before = func(_ *fleet, o wire.Operation) {
 			if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceWorking {
 				l.did = append(l.did, "work")
@@ -72,9 +75,8 @@ func TestRoundWithAPinnedMember(t *testing.T) {
 		"--restart-guests": {0, "host-2 is not empty; pg-2 of group db stays on host-2"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fleet{}
-			f.snapshot = numbered(3, 3, 0)
-			f.snapshot.Groups = []ft.Group{database("pg-2")}
+			f := newFleet(numbered(3, 3, 0))
+			f.Layout.Groups = []ft.Group{database("pg-2")}
 			got := ftctl(t.Context(), f, append([]string{"maintain", "host-2", "--each", "true", "--yes"}, strings.Fields(flags)...)...)
 			if got.code != want.code || !strings.Contains(got.stdout, want.says) {
 				t.Errorf("%q: exit %d, want %d, %q\n%s%s", flags, got.code, want.code, want.says, got.stdout, got.stderr)
@@ -86,14 +88,13 @@ func TestRoundWithAPinnedMember(t *testing.T) {
 // Batches start only between the hours of --between.
 func TestRoundInItsHours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, opens := &fleet{}, time.Now().Add(3*time.Hour)
-		f.snapshot = numbered(2, 2, 0)
+		f, opens := newFleet(numbered(2, 2, 0)), time.Now().Add(3*time.Hour)
 		f.before = func(_ *fleet, o wire.Operation) {
 			if o.Do == ledger.EntryDrain && time.Now().Before(opens) {
 				t.Errorf("%s is emptied at %v", o.Target, time.Now())
 			}
-			if f.ledger.Controls.Maintenance.Silent(time.Now()) {
-				t.Errorf("no sign of life since %v", f.ledger.Controls.Maintenance.Seen)
+			if f.Ledger.Controls.Maintenance.Silent(time.Now()) {
+				t.Errorf("no sign of life since %v", f.Ledger.Controls.Maintenance.Seen)
 			}
 		}
 		hours := opens.Format("15:04-") + opens.Add(time.Hour).Format("15:04")
@@ -107,14 +108,13 @@ func TestRoundInItsHours(t *testing.T) {
 // If a member stays because it leads its application, the round stops, and says why.
 func TestRoundWithAnApplicationsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fleet{}
-		f.snapshot = numbered(3, 3, 0)
-		f.snapshot.Groups = []ft.Group{database("")}
-		f.plan = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "db/pg-2", Domain: "pg-2", From: "host-2", To: "host-3", Group: "db", Unpaired: true}}}
-		f.view = wire.RunView{Run: ft.Run{Plan: f.plan, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveFailed, Code: ft.RefusedMember, Detail: "pg-2 of group db stays on host-2 for now: it leads"}}}}
-		f.follow = streams([]wire.RunView{f.view})
+		f := newFleet(numbered(3, 3, 0))
+		f.Layout.Groups = []ft.Group{database("")}
+		f.Proposal = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "db/pg-2", Domain: "pg-2", From: "host-2", To: "host-3", Group: "db", Unpaired: true}}}
+		f.Current = wire.RunView{Run: ft.Run{Plan: f.Proposal, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveFailed, Code: ft.RefusedMember, Detail: "pg-2 of group db stays on host-2 for now: it leads"}}}}
+		f.Stream = streams([]wire.RunView{f.Current})
 		got := ftctl(t.Context(), f, "maintain", "host-2", "--each", "true", "--yes")
-		if is := f.ledger.Controls.Maintenance; got.code != exit.Failed || is.Phase != ft.MaintenanceStopped || !strings.Contains(is.Detail, "1 of 1 move not completed: pg-2 of group db stays on host-2 for now: it leads") {
+		if is := f.Ledger.Controls.Maintenance; got.code != exit.Failed || is.Phase != ft.MaintenanceStopped || !strings.Contains(is.Detail, "1 of 1 move not completed: pg-2 of group db stays on host-2 for now: it leads") {
 			t.Errorf("exit %d, %+v\n%s%s", got.code, is, got.stdout, got.stderr)
 		}
 	})

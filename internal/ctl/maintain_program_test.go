@@ -34,10 +34,9 @@ for _ in $(seq 1000); do
 done
 exit 1`
 				program, ran := logged(t, script)
-				f := &fleet{}
-				f.snapshot = numbered(6, 2, 0)
+				f := newFleet(numbered(6, 2, 0))
 				got := ftctl(t.Context(), f, append([]string{"maintain", "--all", "--each", program, "--yes"}, strings.Fields(flags)...)...)
-				is := f.ledger.Controls.Maintenance
+				is := f.Ledger.Controls.Maintenance
 				var want []string
 				for _, b := range batches {
 					want = append(want, "["+b+"]")
@@ -58,10 +57,9 @@ func TestRoundWithOneFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		repaired := filepath.Join(t.TempDir(), "repaired")
 		program, ran := logged(t, "[ $1 != host-3 ] || [ -e "+repaired+" ]")
-		f := &fleet{}
-		f.snapshot = numbered(4, 2, 0)
+		f := newFleet(numbered(4, 2, 0))
 		got := ftctl(t.Context(), f, "maintain", "rack=r2", "--by", "rack", "--each", program, "--yes")
-		if is := f.ledger.Controls.Maintenance; got.code != exit.Failed || fmt.Sprint(is.Worked) != "[host-4]" || !strings.Contains(is.Detail, "host-3: exit status 1") {
+		if is := f.Ledger.Controls.Maintenance; got.code != exit.Failed || fmt.Sprint(is.Worked) != "[host-4]" || !strings.Contains(is.Detail, "host-3: exit status 1") {
 			t.Errorf("exit %d, %+v\n%s%s", got.code, is, got.stdout, got.stderr)
 		}
 		if err := os.WriteFile(repaired, nil, 0o600); err != nil {

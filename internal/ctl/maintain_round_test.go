@@ -1,105 +1,60 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"ftagent/internal/fdmatrix"
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )
 
-// fleet is a cluster of three hosts without guests, with a real ledger.
+// fleet is a cluster for a maintenance. It has no guests that are not in its layout.
 type fleet struct {
-	fake
-	lock   sync.Mutex
-	ledger ledger.Ledger
+	*fake
 	before func(f *fleet, o wire.Operation) // is called before each change
-	away   time.Time                        // until when no leader answers
-	deaf   time.Time                        // until when the leader has not heard all hosts
-	dead   map[ft.HostID]bool
-	voters []ft.HostID
-	leads  ft.HostID // empty: host-1
 	copies ft.Protection
 }
 
-func (f *fleet) Status(context.Context) (ft.Status, error) {
-	f.lock.Lock()
-	defer f.lock.Unlock()
-	if time.Now().Before(f.away) {
-		return ft.Status{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader"}
-	}
-	s := fdmatrix.Status(f.snapshot)
-	s.Settled, s.Leader = true, new(cmp.Or(f.leads, "host-1"))
-	controls := f.ledger.Controls
-	s.Controls = &controls
-	for i := range s.Pairs {
-		s.Pairs[i].Protection = &ft.PairProtection{State: f.copies}
-	}
-	if len(f.voters) > 0 {
-		s.Failover = &ft.FailoverTerms{Voters: f.voters}
-	}
-	for i := range s.Hosts {
-		h := &s.Hosts[i]
-		h.Others, h.Draining = new(0), controls.Draining(h.Name, h.Labels)
-		if f.dead[h.Name] {
-			h.State = ft.StateDead
+func newFleet(layout ft.Snapshot) *fleet {
+	f := &fleet{fake: &fake{Layout: layout}}
+	f.OnStatus = func(s *ft.Status) {
+		for i := range s.Pairs {
+			s.Pairs[i].Protection = &ft.PairProtection{State: f.copies}
 		}
+		if len(f.VoterHosts) > 0 {
+			s.Failover = &ft.FailoverTerms{Voters: f.VoterHosts}
+		}
+		for i := range s.Hosts {
+			s.Hosts[i].Others = new(0)
+		}
+		s.CountInstances()
 	}
-	return withGuestList(s), nil
-}
-
-func (f *fleet) Snapshot(context.Context) (ft.Snapshot, error) {
-	f.lock.Lock()
-	defer f.lock.Unlock()
-	return withDrains(f.snapshot, f.ledger.Controls), f.err
-}
-
-func (f *fleet) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
-	f.lock.Lock()
-	defer f.lock.Unlock()
-	if time.Now().Before(f.deaf) {
-		return ft.Plan{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseUnsettled, Text: "cannot create a plan while the view is not settled: no fresh report from host-1"}
-	}
-	return f.fake.Propose(ctx, r)
-}
-
-func (f *fleet) Operate(_ context.Context, o wire.Operation) (wire.OperationResponse, error) {
-	f.lock.Lock()
-	defer f.lock.Unlock()
-	if time.Now().Before(f.away) {
-		return wire.OperationResponse{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader"}
-	}
-	alive := o.Maintenance != nil && f.ledger.Controls.Maintenance != nil && o.Maintenance.Count == f.ledger.Controls.Maintenance.Count
-	if f.before != nil && !alive {
-		f.before(f, o)
-	}
-	if err := f.apply(o); err != nil {
-		return wire.OperationResponse{}, &ft.Fault{Code: ft.FaultRefused, Text: err.Error()}
-	}
-	return wire.OperationResponse{Changed: true, Text: o.Do.String()}, nil
-}
-
-func (f *fleet) apply(o wire.Operation) error {
-	return f.ledger.Apply(1, ledger.Entry{Kind: o.Do, Term: 1, Leader: "host-1", Target: o.Target, Maintenance: o.Maintenance, AuditInfo: ft.AuditInfo{At: time.Now(), By: o.By}})
+	f.Before = agenttest.On(func(o wire.Operation) error {
+		stored := f.Ledger.Controls.Maintenance
+		isHeartbeat := o.Maintenance != nil && stored != nil && o.Maintenance.Count == stored.Count
+		if f.before != nil && !isHeartbeat {
+			f.before(f, o)
+		}
+		return nil
+	})
+	return f
 }
 
 // changed changes the round as somebody on another machine would.
 func (f *fleet) changed(t *testing.T, change func(m *ft.Maintenance)) {
 	t.Helper()
-	next := *f.ledger.Controls.Maintenance
+	next := *f.Ledger.Controls.Maintenance
 	next.Count++
 	change(&next)
-	if err := f.apply(wire.Operation{Do: ledger.EntryMaintain, Maintenance: &next}); err != nil {
+	if err := f.Write(t.Context(), ledger.Entry{Kind: ledger.EntryMaintain, Maintenance: &next}); err != nil {
 		t.Error(err)
 	}
 }
@@ -159,8 +114,8 @@ func TestRound(t *testing.T) {
 				}
 				f.changed(t, pause)
 				time.AfterFunc(10*time.Minute, func() {
-					f.lock.Lock()
-					defer f.lock.Unlock()
+					f.Lock()
+					defer f.Unlock()
 					f.changed(t, func(m *ft.Maintenance) { m.Phase = m.Before })
 				})
 				return true
@@ -182,7 +137,7 @@ func TestRound(t *testing.T) {
 				if o.Do != ledger.EntryMaintain || o.Maintenance.Phase != ft.MaintenanceWorking {
 					return false
 				}
-				f.away = time.Now().Add(time.Minute) // and this change is written, but nobody hears of it
+				f.LeaderlessUntil = time.Now().Add(time.Minute) // and this change is written, but nobody hears of it
 				return true
 			},
 		},
@@ -192,7 +147,7 @@ func TestRound(t *testing.T) {
 				if o.Do != ledger.EntryDrain || o.Target != "host-3" {
 					return false
 				}
-				f.deaf = time.Now().Add(2 * time.Minute)
+				f.UnsettledUntil = time.Now().Add(2 * time.Minute)
 				return true
 			},
 		},
@@ -200,7 +155,7 @@ func TestRound(t *testing.T) {
 			name: "a host does not come back", flags: "--wait 5m", ran: "host-2", phase: ft.MaintenanceStopped, code: exit.Failed, says: "not healthy after 5m0s; host-2 is dead",
 			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
 				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
-					f.dead = map[ft.HostID]bool{"host-2": true}
+					f.Host("host-2").State = ft.StateDead
 				}
 				return false
 			},
@@ -209,9 +164,9 @@ func TestRound(t *testing.T) {
 			name: "a pause lets no guest go down that could move", flags: "--restart-guests", ran: "host-2", phase: ft.MaintenanceStopped, code: exit.Failed, says: "paused",
 			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
 				if o.Do == ledger.EntryDrain && o.Target == "host-3" {
-					f.ledger.Controls.Pause, f.plan.Moves = &ft.Pause{}, []ft.Move{{ID: 1, Pair: "web", From: "host-3", To: "host-2"}}
+					f.Ledger.Controls.Pause, f.Proposal.Moves = &ft.Pause{}, []ft.Move{{ID: 1, Pair: "web", From: "host-3", To: "host-2"}}
 				}
-				return f.ledger.Controls.Pause != nil
+				return f.Ledger.Controls.Pause != nil
 			},
 		},
 		{name: "a healthy host needs no patience", flags: "--wait 5s", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true},
@@ -219,16 +174,16 @@ func TestRound(t *testing.T) {
 			name: "another host leads meanwhile", ran: "host-2 host-1 host-3", phase: ft.MaintenanceDone, opens: true, says: "host-3 is the leader now, so its batch is moved to the end",
 			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
 				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
-					f.leads = "host-3"
+					f.Leads = "host-3"
 				}
-				return f.leads != ""
+				return f.Leads != ""
 			},
 		},
 		{
 			name: "a host of a later batch dies", flags: "--wait 5m", ran: "host-2", phase: ft.MaintenanceStopped, code: exit.Failed, says: "not healthy after 5m0s; host-1 is dead",
 			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
 				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
-					f.dead = map[ft.HostID]bool{"host-1": true}
+					f.Host("host-1").State = ft.StateDead
 				}
 				return false
 			},
@@ -237,7 +192,7 @@ func TestRound(t *testing.T) {
 			name: "a host of an earlier batch dies", flags: "--wait 5m", ran: "host-2 host-3", phase: ft.MaintenanceStopped, code: exit.Failed, says: "not healthy after 5m0s; host-2 is dead",
 			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
 				if o.Do == ledger.EntryDrain && o.Target == "host-3" {
-					f.dead = map[ft.HostID]bool{"host-2": true}
+					f.Host("host-2").State = ft.StateDead
 				}
 				return false
 			},
@@ -246,8 +201,7 @@ func TestRound(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				program, ran := logged(t, tt.program)
-				f := &fleet{}
-				f.snapshot = numbered(3, 3, 0)
+				f := newFleet(numbered(3, 3, 0))
 				f.before = func(f *fleet, o wire.Operation) {
 					if tt.upset != nil && tt.upset(t, f, o) {
 						f.before = nil
@@ -257,12 +211,12 @@ func TestRound(t *testing.T) {
 				if is := ran(); is != tt.ran {
 					t.Errorf("the program ran for %s, want %s", is, tt.ran)
 				}
-				is := f.ledger.Controls
+				is := f.Ledger.Controls
 				if is.Maintenance.Phase != tt.phase || got.code != tt.code || !strings.Contains(got.stdout+got.stderr, tt.says) {
 					t.Errorf("%v, exit %d, want %v, %d, %q\n%s%s", is.Maintenance, got.code, tt.phase, tt.code, tt.says, got.stdout, got.stderr)
 				}
 				even := 0
-				for _, r := range f.asked {
+				for _, r := range agenttest.Sent[wire.PlanRequest](f.fake) {
 					if r.Even > 0 {
 						even++
 					}
@@ -281,13 +235,12 @@ func TestRound(t *testing.T) {
 // In a rack with a single host, a secondary may have nowhere else to go. Its pair runs without it meanwhile.
 func TestRoundWithASecondaryThatStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fleet{}
-		f.snapshot = numbered(2, 2, 1)
-		p := &f.snapshot.Pairs[0]
+		f := newFleet(numbered(2, 2, 1))
+		p := &f.Layout.Pairs[0]
 		p.Primary.Host, p.FirstSecondary().Host = "host-1", "host-2"
-		f.plan = ft.Plan{Unresolved: []ft.Problem{{Pair: p.Name, Code: ft.ProblemNoFaultDomain, Reason: "no other rack"}}}
+		f.Proposal = ft.Plan{Unresolved: []ft.Problem{{Pair: p.Name, Code: ft.ProblemNoFaultDomain, Reason: "no other rack"}}}
 		got := ftctl(t.Context(), f, "maintain", "host-2", "--each", "true", "--yes")
-		if is := f.ledger.Controls.Maintenance; got.code != 0 || is.Phase != ft.MaintenanceDone || !strings.Contains(got.stdout, "run without these replicas during its maintenance") {
+		if is := f.Ledger.Controls.Maintenance; got.code != 0 || is.Phase != ft.MaintenanceDone || !strings.Contains(got.stdout, "run without these replicas during its maintenance") {
 			t.Errorf("exit %d, %v\n%s%s", got.code, is, got.stdout, got.stderr)
 		}
 	})
@@ -315,14 +268,13 @@ func TestRoundWithGuestsInNoPair(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := &fleet{}
-				f.snapshot = numbered(2, 2, 0)
-				f.leave = ft.Plan{ID: "p-away", Moves: []ft.Move{{ID: 1, Pair: "host-2/web", Domain: "web", From: "host-2", To: "host-1", Unpaired: true}}, Unresolved: tt.stays}
-				f.view = wire.RunView{Run: ft.Run{Plan: f.leave, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
-				f.follow = func(_ context.Context, each func(wire.RunView) error) error { return each(f.view) }
+				f := newFleet(numbered(2, 2, 0))
+				f.Leaving = ft.Plan{ID: "p-away", Moves: []ft.Move{{ID: 1, Pair: "host-2/web", Domain: "web", From: "host-2", To: "host-1", Unpaired: true}}, Unresolved: tt.stays}
+				f.Current = wire.RunView{Run: ft.Run{Plan: f.Leaving, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
+				f.Stream = func(_ context.Context, each func(wire.RunView) error) error { return each(f.Current) }
 				got := ftctl(t.Context(), f, append([]string{"maintain", "host-2", "--each", "true", "--yes"}, strings.Fields(tt.flags)...)...)
-				if applied := len(f.applied) > 0 && f.applied[0] == "p-away"; got.code != tt.code || applied != tt.applied || !strings.Contains(got.stdout, tt.says) {
-					t.Errorf("exit %d, applied %v, want %d, %v, %q\n%s%s", got.code, f.applied, tt.code, tt.applied, tt.says, got.stdout, got.stderr)
+				if applied := len(agenttest.Sent[agenttest.Applied](f.fake)) > 0 && agenttest.Sent[agenttest.Applied](f.fake)[0].Plan == "p-away"; got.code != tt.code || applied != tt.applied || !strings.Contains(got.stdout, tt.says) {
+					t.Errorf("exit %d, applied %v, want %d, %v, %q\n%s%s", got.code, agenttest.Sent[agenttest.Applied](f.fake), tt.code, tt.applied, tt.says, got.stdout, got.stderr)
 				}
 			})
 		})

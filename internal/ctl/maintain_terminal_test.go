@@ -76,13 +76,12 @@ func roundIn(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		f := &fleet{}
-		f.snapshot = numbered(3, 3, 0)
+		f := newFleet(numbered(3, 3, 0))
 		code := runWithLeader(t.Context(), Options{
 			Args: []string{"maintain", "--all", "--each", program, "--yes"}, Stdin: strings.NewReader(""), Stdout: os.Stdout, Stderr: os.Stderr,
 			IgnoreHangUp: IgnoreHangUp, By: "ann@host-a", ConfigFile: "/nonexistent/ftagent.toml", Connect: func(Target) (Cluster, error) { return f, nil },
 		})
-		is := fmt.Sprintf("%d %v", code, f.ledger.Controls.Maintenance.Phase)
+		is := fmt.Sprintf("%d %v", code, f.Ledger.Controls.Maintenance.Phase)
 		if err := os.WriteFile(filepath.Join(dir, "is"), []byte(is), 0o600); err != nil {
 			t.Error(err)
 		}

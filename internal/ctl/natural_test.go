@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,7 +12,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
-	"ftagent/internal/ft/wire"
 )
 
 func TestNaturalOrder(t *testing.T) {
@@ -64,11 +62,11 @@ func TestTextIsInNaturalOrder(t *testing.T) {
 
 // The lists of a cluster are, too: groups, what a plan does for them, alarms and voters.
 func TestClusterTextIsInNaturalOrder(t *testing.T) {
-	c := elected{&fake{}}
+	c := &fake{VoterHosts: []ft.HostID{"it-10", "it-2"}}
 	for _, n := range []string{"10", "2"} {
-		c.status.Groups = append(c.status.Groups, ft.GroupStatus{Name: "it-" + n, Members: []ft.GroupMemberStatus{{InstanceStatus: ft.InstanceStatus{Instance: ft.Instance{Domain: "web-10"}}}, {InstanceStatus: ft.InstanceStatus{Instance: ft.Instance{Domain: "web-2"}}}}, Losses: []ft.GroupLoss{{Domain: "r10"}, {Domain: "r2"}}})
-		c.plan.Groups = append(c.plan.Groups, ft.GroupOutcome{Name: "it-" + n, After: ft.PairNonCompliant})
-		c.status.Alarms = append(c.status.Alarms, ft.Alarm{Code: "silent", Host: ft.HostID("it-" + n), Text: "it-" + n + " is away"})
+		c.Reported.Groups = append(c.Reported.Groups, ft.GroupStatus{Name: "it-" + n, Members: []ft.GroupMemberStatus{{InstanceStatus: ft.InstanceStatus{Instance: ft.Instance{Domain: "web-10"}}}, {InstanceStatus: ft.InstanceStatus{Instance: ft.Instance{Domain: "web-2"}}}}, Losses: []ft.GroupLoss{{Domain: "r10"}, {Domain: "r2"}}})
+		c.Proposal.Groups = append(c.Proposal.Groups, ft.GroupOutcome{Name: "it-" + n, After: ft.PairNonCompliant})
+		c.Reported.Alarms = append(c.Reported.Alarms, ft.Alarm{Code: "silent", Host: ft.HostID("it-" + n), Text: "it-" + n + " is away"})
 	}
 	for _, command := range []string{"group list", "group show it-2", "rebalance --dry-run", "status", "check", "voters"} {
 		got := ftctl(t.Context(), c, strings.Fields(command)...).stdout
@@ -81,13 +79,6 @@ func TestClusterTextIsInNaturalOrder(t *testing.T) {
 			t.Errorf("%s names nothing:\n%s", command, got)
 		}
 	}
-}
-
-// elected is a cluster with two voters.
-type elected struct{ *fake }
-
-func (elected) Voters(context.Context) (wire.Voters, error) {
-	return wire.Voters{Voters: []wire.Voter{{Host: "it-10"}, {Host: "it-2"}}}, nil
 }
 
 // offlineOn runs a command on a snapshot, and returns its output.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft/wire"
 )
 
@@ -27,17 +28,17 @@ func TestProtectAsksWhetherAGuestHasClients(t *testing.T) {
 			}
 			inTime(t, func(t *testing.T) {
 				f := protects()
-				f.protecting.LocalNetworks = []string{"the network default"}
+				f.Protecting.LocalNetworks = []string{"the network default"}
 				var out output
 				code := runWithLeader(t.Context(), Options{
 					Args: strings.Fields("protect web " + tt.flags), Stdin: theirs, Stdout: &out, Stderr: &out, ConfigFile: "/nonexistent/ftagent.toml",
-					Connect: func(Target) (Cluster, error) { return withDryRuns{f}, nil },
+					Connect: func(Target) (Cluster, error) { return f, nil },
 				})
 				if asks := strings.Contains(out.String(), "no client needs to reach web"); code != 0 || asks != tt.asks {
 					t.Errorf("exit %d, and it asks: %v, want %v\n%s", code, asks, tt.asks, out.String())
 				}
 				states := func(r wire.ProtectRequest) bool { return !r.Check && r.Hosts.NoClients != nil && *r.Hosts.NoClients }
-				if got := slices.ContainsFunc(f.protections, states); got != tt.noClients {
+				if got := slices.ContainsFunc(agenttest.Sent[wire.ProtectRequest](f), states); got != tt.noClients {
 					t.Errorf("the request states that the guest has no clients: %v, want %v", got, tt.noClients)
 				}
 			})

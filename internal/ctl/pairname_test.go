@@ -65,10 +65,10 @@ func TestCommandsAcceptTheNameOfAGuest(t *testing.T) {
 		"preflight X host-c", "pair unset X --yes", "pairs X", "explain X", "history X",
 	} {
 		run := func(pairs ...ft.PairStatus) (code int, said string, named []string) {
-			c := &asked{fake: &fake{status: ft.Status{Pairs: pairs}, snapshot: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}}
-			c.snapshot.Hosts = []ft.Host{{Name: "host-a"}, {Name: "host-b"}}
+			c := &asked{fake: &fake{Reported: ft.Status{Pairs: pairs}, Layout: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}}
+			c.Layout.Hosts = []ft.Host{{Name: "host-a"}, {Name: "host-b"}}
 			for _, p := range pairs {
-				c.snapshot.Pairs = append(c.snapshot.Pairs, ft.Pair{Name: p.Name, Mechanism: p.Mechanism, Primary: &p.Primary.Instance, Secondaries: []ft.Instance{p.FirstSecondary().Instance}})
+				c.Layout.Pairs = append(c.Layout.Pairs, ft.Pair{Name: p.Name, Mechanism: p.Mechanism, Primary: &p.Primary.Instance, Secondaries: []ft.Instance{p.FirstSecondary().Instance}})
 			}
 			args := strings.Fields(command)
 			args[slices.Index(args, "X")] = "my vm"

@@ -16,11 +16,11 @@ import (
 // Names that people have typed are shown, but cannot control the terminal.
 func TestNamesStayText(t *testing.T) {
 	hostile := "web\x1b[2J\x1b]0;title\x07\r\u009b31m\u202etxt.exe"
-	f := &fake{status: ft.Status{Version: 1, Level: ft.LevelRack, Pairs: []ft.PairStatus{{Name: hostile, Status: ft.PairUnprotected, Reason: hostile, Primary: &ft.InstanceStatus{Instance: ft.Instance{Domain: hostile, Host: "host-a"}}}}}}
-	f.events = func(wire.EventFilter) ([]ft.Event, error) {
+	f := &fake{Reported: ft.Status{Version: 1, Level: ft.LevelRack, Pairs: []ft.PairStatus{{Name: hostile, Status: ft.PairUnprotected, Reason: hostile, Primary: &ft.InstanceStatus{Instance: ft.Instance{Domain: hostile, Host: "host-a"}}}}}}
+	f.OnEvents = func(wire.EventFilter) ([]ft.Event, error) {
 		return []ft.Event{{Seq: 1, Kind: ft.EventOperator, Text: hostile, By: "ann@host-a", Reason: hostile}}, nil
 	}
-	f.audit = wire.Audit{Records: []wire.AuditedRequest{{ID: "1", Who: hostile, What: hostile, Reason: hostile, Outcome: "refused", Detail: hostile}}}
+	f.Audited = wire.Audit{Records: []wire.AuditedRequest{{ID: "1", Who: hostile, What: hostile, Reason: hostile, Outcome: "refused", Detail: hostile}}}
 	for _, args := range [][]string{{"status"}, {"pairs"}, {"events"}, {"audit", "--here"}} {
 		is := ftctl(t.Context(), f, args...)
 		if text.Visible(is.stdout+is.stderr) != is.stdout+is.stderr || !strings.Contains(is.stdout, `web\x1b[2J`) {
@@ -30,15 +30,15 @@ func TestNamesStayText(t *testing.T) {
 	view := at(ft.RunDone, done, done, 0)
 	view.Run.Plan.Moves = slices.Clone(view.Run.Plan.Moves)
 	view.Run.Plan.Moves[0].Domain = hostile
-	f.plan, f.follow = view.Run.Plan, streams([]wire.RunView{view})
-	f.fencing = []wire.FenceView{{Host: "host-b", State: ft.StateDead, Guests: []ft.FencedGuest{{Name: hostile}}}, {Host: "host-b", State: ft.StateDead, Phase: ft.FenceOff}}
+	f.Proposal, f.Stream = view.Run.Plan, streams([]wire.RunView{view})
+	f.FenceViews = []wire.FenceView{{Host: "host-b", State: ft.StateDead, Guests: []ft.FencedGuest{{Name: hostile}}}, {Host: "host-b", State: ft.StateDead, Phase: ft.FenceOff}}
 	for _, args := range [][]string{{"rebalance", "--yes"}, {"fence", "host-b", "--yes"}} {
 		is := ftctl(t.Context(), f, args...)
 		if text.Visible(is.stdout+is.stderr) != is.stdout+is.stderr || !strings.Contains(is.stdout, `web\x1b[2J`) {
 			t.Errorf("%v: %q %q", args, is.stdout, is.stderr)
 		}
 	}
-	f.err = &ft.Fault{Code: ft.FaultRefused, Text: hostile, Hint: hostile}
+	f.Err = &ft.Fault{Code: ft.FaultRefused, Text: hostile, Hint: hostile}
 	if is := ftctl(t.Context(), f, "status"); text.Visible(is.stderr) != is.stderr || !strings.Contains(is.stderr, "web") {
 		t.Errorf("an error: %q", is.stderr)
 	}
@@ -71,7 +71,7 @@ func TestAnswersStayText(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		f := &fake{events: func(filter wire.EventFilter) (all []ft.Event, err error) {
+		f := &fake{OnEvents: func(filter wire.EventFilter) (all []ft.Event, err error) {
 			if filter.After == 0 {
 				all = eventsFrom(1, 1)
 			}

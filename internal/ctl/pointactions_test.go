@@ -25,7 +25,7 @@ func guestOnArchive(t *testing.T, settings string) store.Guest {
 	return g
 }
 
-func wantPoints(t *testing.T, f *fake, args string, code int, want string) {
+func wantPoints(t *testing.T, f Cluster, args string, code int, want string) {
 	t.Helper()
 	got := ftctl(t.Context(), f, strings.Fields("points "+args)...)
 	if got.code != code || !strings.Contains(got.stdout+got.stderr, want) {
@@ -92,8 +92,8 @@ func TestARollbackThatMeetsDamageDoesNotAdviseRepeatingIt(t *testing.T) {
 				}
 				halted := restoreFrom(6, r.ID, ft.RestoreFetching)
 				halted.Halted = true
-				f.status.Restores = []ft.RestoreProgress{halted}
-				f.Archives.(answeringArchive).guests[olderUUID].Points[0].Damaged = damage
+				f.Reported.Restores = []ft.RestoreProgress{halted}
+				f.Archived["far"][olderUUID].Points[0].Damaged = damage
 				return nil
 			}), "db --at 6 --yes --no-undo", exit.Failed, hint)
 		})
@@ -101,7 +101,7 @@ func TestARollbackThatMeetsDamageDoesNotAdviseRepeatingIt(t *testing.T) {
 }
 
 // forgetfulArchive accepts requests, and loses a check as a service does that is restarted.
-type forgetfulArchive struct{ twoGuestsNamedDB }
+type forgetfulArchive struct{ *fake }
 
 func (forgetfulArchive) RequestPoint(_ context.Context, r wire.PointRequest) (wire.PointProgress, error) {
 	return wire.PointProgress{CheckSince: time.Now(), Point: &wire.PointSummary{Number: r.Hold, Taken: time.Now(), Occasion: wire.Occasion{KeepS: r.KeepS}}}, nil
@@ -109,13 +109,13 @@ func (forgetfulArchive) RequestPoint(_ context.Context, r wire.PointRequest) (wi
 
 func TestTheClusterOnlyHoldsAndChecks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := clusterWithRebuiltGuest()
-		f.Archives = forgetfulArchive{}
+		f := forgetfulArchive{clusterWithRebuiltGuest()}
 		wantPoints(t, f, "db --hold 1 --keep 90d --socket /any", 0, "held until "+time.Now().Add(90*24*time.Hour).Format(time.DateOnly))
 		wantPoints(t, f, "db --hold 1 --keep 0s --socket /any", exit.Refused, "on the archive")
 		wantPoints(t, f, "db --delete --yes --socket /any", exit.Refused, "on the archive")
 		wantPoints(t, f, "db --check --socket /any", exit.Failed, "not completed the check")
-		f.status.Archives = append(f.status.Archives, ft.Archive{Name: "near"})
+		f.Reported.Archives = append(f.Reported.Archives, ft.Archive{Name: "near"})
+		f.Archived["near"] = f.Archived["far"]
 		wantPoints(t, f, "db --hold 1 --socket /any", exit.Usage, "--archive far")
 		wantPoints(t, f, "db --hold 1 --archive near --socket /any", 0, "held until")
 	})

@@ -1,33 +1,22 @@
 package ctl
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/operation"
 )
 
-// twoGuestsNamedDB is an archive with an old point of a deleted guest, and a new point of the guest that was rebuilt under its name.
-type twoGuestsNamedDB struct{ operation.Archives }
-
-func (twoGuestsNamedDB) ArchivedNames(context.Context, string) (map[string]string, error) {
-	return map[string]string{olderUUID: "db", newerUUID: "db"}, nil
-}
-
-func (twoGuestsNamedDB) ArchivedGuest(_ context.Context, _, uuid string) (wire.ArchivedGuest, error) {
-	point := wire.PointSummary{Number: 1, Taken: time.Now().Add(-time.Minute)}
-	if uuid == olderUUID {
-		point = wire.PointSummary{Number: 77, Taken: time.Now().Add(-48 * time.Hour)}
-	}
-	return wire.ArchivedGuest{Name: "db", Points: []wire.PointSummary{point}}, nil
-}
-
+// clusterWithRebuiltGuest has an old point of a deleted guest, and a new point of the guest that was rebuilt under its name.
 func clusterWithRebuiltGuest() *fake {
-	return &fake{Archives: twoGuestsNamedDB{}, status: ft.Status{
+	guests := agenttest.ArchivedGuests{
+		olderUUID: {Name: "db", Points: []wire.PointSummary{{Number: 77, Taken: time.Now().Add(-48 * time.Hour)}}},
+		newerUUID: {Name: "db", Points: []wire.PointSummary{{Number: 1, Taken: time.Now().Add(-time.Minute)}}},
+	}
+	return &fake{Archived: onFar(guests), Reported: ft.Status{
 		Archives:   []ft.Archive{{Name: "far", Opened: ft.OpenedGuests{All: true}}},
 		GuestCount: &ft.GuestCount{},
 		Guests:     []ft.GuestStatus{{Name: "db", UUID: newerUUID, State: ft.ServiceRunning, Archived: []ft.Archived{{Archive: "far", Points: 1}}}},
@@ -57,7 +46,7 @@ func TestTheClusterFindsAnEarlierGuestWithTheSameName(t *testing.T) {
 
 func TestTheClusterListsSeveralDeletedGuestsWithOneName(t *testing.T) {
 	f := clusterWithRebuiltGuest()
-	f.status.Guests = nil
+	f.Reported.Guests = nil
 	got := ftctl(t.Context(), f, "points", "db", "--socket", "/any")
 	if got.code != 0 || !strings.Contains(got.stdout, olderUUID) || !strings.Contains(got.stdout, newerUUID) {
 		t.Errorf("got %+v, want the points of both guests", got)
@@ -65,14 +54,14 @@ func TestTheClusterListsSeveralDeletedGuestsWithOneName(t *testing.T) {
 }
 
 func TestAcknowledgeConfirmsTheCopyOfThePassphrase(t *testing.T) {
-	f := &fake{status: ft.Status{Alarms: []ft.Alarm{{Code: ft.AlarmPassphrase, Archive: "far", Text: "keep a copy"}}}}
+	f := &fake{Reported: ft.Status{Alarms: []ft.Alarm{{Code: ft.AlarmPassphrase, Archive: "far", Text: "keep a copy"}}}}
 	if got := ftctl(t.Context(), f, "archive", "acknowledge", "far"); got.code == 0 || !strings.Contains(got.stdout+got.stderr, "keep a copy") {
 		t.Errorf("got %+v, want the warning and a question", got)
 	}
 }
 
 func TestAcknowledgeShowsTheWarningsOfItsArchive(t *testing.T) {
-	f := &fake{status: ft.Status{Alarms: []ft.Alarm{{Code: ft.AlarmBackupReduced, Archive: "far", Text: "far was removed" + ft.AcknowledgeAdvice("far")}}}}
+	f := &fake{Reported: ft.Status{Alarms: []ft.Alarm{{Code: ft.AlarmBackupReduced, Archive: "far", Text: "far was removed" + ft.AcknowledgeAdvice("far")}}}}
 	for name, want := range map[string]string{"far": "far was removed\n", "near": "no warning to acknowledge"} {
 		if got := ftctl(t.Context(), f, "archive", "acknowledge", name, "--yes"); got.code != 0 || !strings.Contains(got.stdout+got.stderr, want) {
 			t.Errorf("%s: got %+v, want %q", name, got, want)

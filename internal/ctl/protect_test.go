@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -27,6 +28,7 @@ func standing(phase ft.FailoverPhase, detail string) wire.FailoverView {
 func TestFailoverCommand(t *testing.T) {
 	stuck := standing(ft.FailoverIntent, "")
 	stuck.Trouble = "network 'lab' is missing"
+	unsafe := &ft.Fault{Code: ft.FaultRefused, Text: "web was not failed over: its primary is running on host-a"}
 	tests := []struct {
 		name   string
 		c      *fake
@@ -38,30 +40,30 @@ func TestFailoverCommand(t *testing.T) {
 	}{
 		{
 			name: "it takes a moment", args: "failover web --reason fire",
-			c:      &fake{standing: []wire.FailoverView{standing(ft.FailoverIntent, ""), standing(ft.FailoverIntent, ""), standing(ft.FailoverDone, "")}},
+			c:      &fake{FailoverViews: []wire.FailoverView{standing(ft.FailoverIntent, ""), standing(ft.FailoverIntent, ""), standing(ft.FailoverDone, "")}},
 			stdout: "web is running on host-b after a failover from host-a\nit is not protected again yet; see ftctl status\n",
 			want:   wire.FailoverRequest{Pair: "web", Reason: "fire", By: "ann@host-a"},
 		},
 		{
 			name: "it fails", args: "failover web --force", code: 1,
-			c:      &fake{standing: []wire.FailoverView{standing(ft.FailoverFailed, "it is fenced")}},
+			c:      &fake{FailoverViews: []wire.FailoverView{standing(ft.FailoverFailed, "it is fenced")}},
 			stderr: "ftctl: the failover of web to host-b failed: it is fenced\n",
 			want:   wire.FailoverRequest{Pair: "web", Force: true, By: "ann@host-a"},
 		},
 		{
 			name: "it is unsafe", args: "failover web", code: 5,
-			c:      &fake{failoverErr: &ft.Fault{Code: ft.FaultRefused, Text: "web was not failed over: its primary is running on host-a"}},
+			c:      &fake{FailoverViews: []wire.FailoverView{{}}, Before: agenttest.Failing[wire.FailoverRequest](unsafe)},
 			stderr: "ftctl: web was not failed over: its primary is running on host-a\n",
 			want:   wire.FailoverRequest{Pair: "web", By: "ann@host-a"},
 		},
 		{
 			name: "nobody answers with the result", args: "failover web", code: 4,
-			c:      &fake{standing: []wire.FailoverView{standing(ft.FailoverIntent, "")}},
+			c:      &fake{FailoverViews: []wire.FailoverView{standing(ft.FailoverIntent, "")}},
 			stderr: "ftctl: the failover of web has started, but its result is not known\n",
 			want:   wire.FailoverRequest{Pair: "web", By: "ann@host-a"},
 		},
 		{
-			name: "it does not start", args: "failover web", code: 4, c: &fake{standing: []wire.FailoverView{stuck}},
+			name: "it does not start", args: "failover web", code: 4, c: &fake{FailoverViews: []wire.FailoverView{stuck}},
 			stderr: "ftctl: web failed to start on host-b: network 'lab' is missing\nftctl: hint: fix the cause on that host; the leader keeps trying\n",
 			want:   wire.FailoverRequest{Pair: "web", By: "ann@host-a"},
 		},
@@ -73,7 +75,7 @@ func TestFailoverCommand(t *testing.T) {
 				if got.code != tt.code || got.stdout != tt.stdout || !strings.HasPrefix(got.stderr, tt.stderr) {
 					t.Errorf("%d, %q, %q; want %d, %q, %q", got.code, got.stdout, got.stderr, tt.code, tt.stdout, tt.stderr)
 				}
-				if diff := cmp.Diff(tt.c.failovers, []wire.FailoverRequest{tt.want}); diff != "" {
+				if diff := cmp.Diff(agenttest.Sent[wire.FailoverRequest](tt.c), []wire.FailoverRequest{tt.want}); diff != "" {
 					t.Errorf("asked (-got +want):\n%s", diff)
 				}
 			})
@@ -88,7 +90,7 @@ func TestASwitchEndsWhenItsGuestIsUnprotected(t *testing.T) {
 		defer cancel()
 		f, switching := withPoints(), standing(ft.FailoverIntent, "")
 		switching.Record.Failover.Switch = true
-		f.standing = append(slices.Repeat([]wire.FailoverView{switching}, 10), wire.FailoverView{Pair: "web"})
+		f.FailoverViews = append(slices.Repeat([]wire.FailoverView{switching}, 10), wire.FailoverView{Pair: "web"})
 		if got := ftctl(ctx, f, "switch", "web", "--leave-snapshots", "--yes"); got.code != exit.Unavailable || !strings.Contains(got.stderr, "web was unprotected in the meantime") {
 			t.Errorf("got %+v", got)
 		}
@@ -99,30 +101,16 @@ func TestASwitchEndsWhenItsGuestIsUnprotected(t *testing.T) {
 func protects() *fake {
 	plan := ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", To: "host-c", Kind: ft.KindProtect, After: []int{}, Reason: "web has no secondary"}}}
 	run := ft.Run{Plan: plan, Pairs: []ft.Pair{}, Moves: []ft.MoveRun{{Move: 1, Phase: ft.MoveDone, Attempt: 1}}, Outcome: ft.RunDone}
-	c := &fake{plan: plan, protecting: wire.Protecting{Pair: "web", Host: "host-a"}}
-	c.follow = func(_ context.Context, yield func(wire.RunView) error) error {
+	c := &fake{Proposal: plan, Protecting: wire.Protecting{Pair: "web", Host: "host-a"}}
+	c.Stream = func(_ context.Context, yield func(wire.RunView) error) error {
 		return yield(wire.RunView{Run: run, Orders: []ft.OrderStatus{}})
 	}
 	return c
 }
 
 // realProtections returns the requests to protect a guest that were not only checks.
-func (f *fake) realProtections() []wire.ProtectRequest {
-	return slices.DeleteFunc(slices.Clone(f.protections), func(r wire.ProtectRequest) bool { return r.Check })
-}
-
-// late is a cluster of which the first answers to a change do not come in time.
-type late struct {
-	*fake
-	lost *int
-}
-
-func (l late) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
-	if !r.Check && *l.lost < 3 {
-		*l.lost++
-		return wire.Protecting{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
-	}
-	return l.fake.Protect(ctx, r)
+func realProtections(f *fake) []wire.ProtectRequest {
+	return slices.DeleteFunc(agenttest.Sent[wire.ProtectRequest](f), func(r wire.ProtectRequest) bool { return r.Check })
 }
 
 func TestProtectCommand(t *testing.T) {
@@ -130,10 +118,10 @@ func TestProtectCommand(t *testing.T) {
 		inTime(t, func(t *testing.T) {
 			c := protects()
 			got := ftctl(t.Context(), c, "protect", "web", "--to", "host-c", "--strict", "--yes")
-			if changes := c.realProtections(); got.code != 0 || !c.protections[0].Check || len(changes) != 1 || !changes[0].Strict {
-				t.Fatalf("%+v, asked %+v: want it checked, then marked", got, c.protections)
+			if changes := realProtections(c); got.code != 0 || !agenttest.Sent[wire.ProtectRequest](c)[0].Check || len(changes) != 1 || !changes[0].Strict {
+				t.Fatalf("%+v, asked %+v: want it checked, then marked", got, agenttest.Sent[wire.ProtectRequest](c))
 			}
-			if diff := cmp.Diff(c.wanted, []ft.ReplicaSpec{{Pair: "web", Host: "host-c", HostRequired: true}}); diff != "" {
+			if diff := cmp.Diff(wantedReplicas(c), []ft.ReplicaSpec{{Pair: "web", Host: "host-c", HostRequired: true}}); diff != "" {
 				t.Errorf("requested (-got +want):\n%s", diff)
 			}
 			if !strings.Contains(got.stdout, " + host-c ") {
@@ -143,9 +131,16 @@ func TestProtectCommand(t *testing.T) {
 	})
 	t.Run("a host that answers late", func(t *testing.T) {
 		inTime(t, func(t *testing.T) {
-			c := late{protects(), new(int)}
-			if got := ftctl(t.Context(), c, "protect", "web", "--yes"); got.code != 0 || *c.lost != 3 || len(c.wanted) != 1 {
-				t.Errorf("%+v after %d lost answers: want it protected", got, *c.lost)
+			c, lost := protects(), 0
+			c.Before = agenttest.On(func(r wire.ProtectRequest) error {
+				if r.Check || lost == 3 {
+					return nil
+				}
+				lost++
+				return &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+			})
+			if got := ftctl(t.Context(), c, "protect", "web", "--yes"); got.code != 0 || lost != 3 || len(wantedReplicas(c)) != 1 {
+				t.Errorf("%+v after %d lost answers: want it protected", got, lost)
 			}
 		})
 	})
@@ -153,46 +148,46 @@ func TestProtectCommand(t *testing.T) {
 		inTime(t, func(t *testing.T) {
 			c := protects()
 			got := ftctl(t.Context(), c, "protect", "web", "--separate-by", "host", "--yes")
-			if got.code != 0 || c.protections[1].SeparateBy.String() != "host" {
-				t.Errorf("%+v, asked %+v: want another host to be enough", got, c.protections)
+			if got.code != 0 || agenttest.Sent[wire.ProtectRequest](c)[1].SeparateBy.String() != "host" {
+				t.Errorf("%+v, asked %+v: want another host to be enough", got, agenttest.Sent[wire.ProtectRequest](c))
 			}
 		})
 	})
 	t.Run("one that needs another process", func(t *testing.T) {
 		inTime(t, func(t *testing.T) {
 			c := protects()
-			c.protecting.Restart = true
+			c.Protecting.Restart = true
 			got := ftctl(t.Context(), c, "protect", "web", "--yes")
-			if got.code != 5 || len(c.protections) != 1 || len(c.wanted) > 0 || !strings.Contains(got.stderr, "needs a new QEMU process") || !strings.Contains(got.stderr, "ftctl protect web --restart") {
-				t.Errorf("%+v, asked %+v: want it said, and nothing changed", got, c.protections)
+			if got.code != 5 || len(agenttest.Sent[wire.ProtectRequest](c)) != 1 || len(wantedReplicas(c)) > 0 || !strings.Contains(got.stderr, "needs a new QEMU process") || !strings.Contains(got.stderr, "ftctl protect web --restart") {
+				t.Errorf("%+v, asked %+v: want it said, and nothing changed", got, agenttest.Sent[wire.ProtectRequest](c))
 			}
 			got = ftctl(t.Context(), c, "protect", "web", "--yes", "--restart")
-			if got.code != 0 || !c.wanted[len(c.wanted)-1].Restart {
+			if got.code != 0 || !wantedReplicas(c)[len(wantedReplicas(c))-1].Restart {
 				t.Errorf("%+v: want it allowed", got)
 			}
 		})
 	})
 	t.Run("one that is", func(t *testing.T) {
 		c := protects()
-		c.protecting.Secondary = &ft.Instance{Host: "host-b"}
-		if got := ftctl(t.Context(), c, "protect", "web"); got.code != 0 || got.stdout != "web has its secondary on host-b (already)\n" || len(c.wanted) > 0 {
+		c.Protecting.Secondary = &ft.Instance{Host: "host-b"}
+		if got := ftctl(t.Context(), c, "protect", "web"); got.code != 0 || got.stdout != "web has its secondary on host-b (already)\n" || len(wantedReplicas(c)) > 0 {
 			t.Errorf("%+v: want nothing done", got)
 		}
-		c.protecting.Kind = ft.MechanismMirror
+		c.Protecting.Kind = ft.MechanismMirror
 		if got := ftctl(t.Context(), c, "protect", "web", "--to", "host-c"); got.code != 0 || !strings.Contains(got.stdout, "ftctl protect web --to host-c --move") {
 			t.Errorf("%+v: want it said that the secondary stays", got)
 		}
 	})
 	t.Run("nobody to ask", func(t *testing.T) {
 		c := protects()
-		if got := ftctl(t.Context(), c, "protect", "web"); got.code != 2 || len(c.realProtections()) != 0 {
-			t.Errorf("%+v, asked %+v: want nothing changed without a yes", got, c.protections)
+		if got := ftctl(t.Context(), c, "protect", "web"); got.code != 2 || len(realProtections(c)) != 0 {
+			t.Errorf("%+v, asked %+v: want nothing changed without a yes", got, agenttest.Sent[wire.ProtectRequest](c))
 		}
 	})
 	t.Run("nowhere to go", func(t *testing.T) {
 		inTime(t, func(t *testing.T) {
 			c := protects()
-			c.plan = ft.Plan{ID: "p-2", Unresolved: []ft.Problem{{Pair: "web", Reason: "no host has enough capacity", Remedy: "free up capacity"}}}
+			c.Proposal = ft.Plan{ID: "p-2", Unresolved: []ft.Problem{{Pair: "web", Reason: "no host has enough capacity", Remedy: "free up capacity"}}}
 			got := ftctl(t.Context(), c, "protect", "web", "--yes")
 			if got.code != 1 || got.stderr != "ftctl: web cannot be protected: no host has enough capacity\nftctl: hint: free up capacity\n" {
 				t.Errorf("%+v", got)
@@ -205,14 +200,14 @@ func TestProtectCommand(t *testing.T) {
 func TestProtectByMigration(t *testing.T) {
 	asks := func(phase ft.MovePhase) *fake {
 		c := protects()
-		c.protecting.Restart, c.protecting.Why, c.protecting.Migrate = true, "its packets use vhost", "host-b"
-		protect := c.follow
-		c.follow = func(ctx context.Context, yield func(wire.RunView) error) error {
-			if !c.protecting.Restart {
+		c.Protecting.Restart, c.Protecting.Why, c.Protecting.Migrate = true, "its packets use vhost", "host-b"
+		protect := c.Stream
+		c.Stream = func(ctx context.Context, yield func(wire.RunView) error) error {
+			if !c.Protecting.Restart {
 				return protect(ctx, yield)
 			}
 			if phase == ft.MoveDone {
-				c.protecting.Restart, c.protecting.Host = false, "host-b"
+				c.Protecting.Restart, c.Protecting.Host = false, "host-b"
 			}
 			run := ft.Run{
 				Plan:  ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", From: "host-a", To: "host-b", Unpaired: true}}},
@@ -243,9 +238,9 @@ func TestProtectByMigration(t *testing.T) {
 			inTime(t, func(t *testing.T) {
 				c := asks(tt.phase)
 				got := ftctl(t.Context(), c, append([]string{"protect", "web"}, strings.Fields(tt.args)...)...)
-				marked := slices.ContainsFunc(c.protections, func(r wire.ProtectRequest) bool { return !r.Check })
-				if got.code != tt.code || len(c.applied) != tt.applied || marked != tt.marked || !strings.Contains(got.stdout+got.stderr, tt.says) {
-					t.Errorf("%+v, applied %q, marked %v", got, c.applied, marked)
+				marked := slices.ContainsFunc(agenttest.Sent[wire.ProtectRequest](c), func(r wire.ProtectRequest) bool { return !r.Check })
+				if got.code != tt.code || len(agenttest.Sent[agenttest.Applied](c)) != tt.applied || marked != tt.marked || !strings.Contains(got.stdout+got.stderr, tt.says) {
+					t.Errorf("%+v, applied %q, marked %v", got, agenttest.Sent[agenttest.Applied](c), marked)
 				}
 				if strings.Contains(tt.args, "json") && !json.Valid([]byte(got.stdout)) {
 					t.Errorf("%q is not one JSON value", got.stdout)
@@ -261,14 +256,14 @@ func TestUnprotectCommand(t *testing.T) {
 	if got := ftctl(t.Context(), c, "unprotect", "web", "--yes"); got.code != 0 || got.stdout != "web is not protected (already)\n" {
 		t.Errorf("%+v: want a pair that is none to be no error", got)
 	}
-	c.status.Pairs = []ft.PairStatus{status}
-	if got := ftctl(t.Context(), c, "unprotect", "web", "--dry-run"); got.code != 0 || len(c.ended) > 0 || !strings.HasSuffix(got.stdout, "dry run: nothing was changed\n") {
-		t.Errorf("%+v, ended %q", got, c.ended)
+	c.Reported.Pairs = []ft.PairStatus{status}
+	if got := ftctl(t.Context(), c, "unprotect", "web", "--dry-run"); got.code != 0 || len(endedPairs(c)) > 0 || !strings.HasSuffix(got.stdout, "dry run: nothing was changed\n") {
+		t.Errorf("%+v, ended %q", got, endedPairs(c))
 	}
-	if got := ftctl(t.Context(), c, "unprotect", "web", "--yes"); got.code != 0 || !slices.Equal(c.ended, []string{"web"}) {
-		t.Errorf("%+v, ended %q", got, c.ended)
+	if got := ftctl(t.Context(), c, "unprotect", "web", "--yes"); got.code != 0 || !slices.Equal(endedPairs(c), []string{"web"}) {
+		t.Errorf("%+v, ended %q", got, endedPairs(c))
 	}
-	c.status.Pairs[0].Protection = &ft.PairProtection{RestartAfter: true} // its disk is in QEMU's arguments
+	c.Reported.Pairs[0].Protection = &ft.PairProtection{RestartAfter: true} // its disk is in QEMU's arguments
 	const restart = "Afterwards, shut down and start web"
 	for _, args := range [][]string{{"web"}, {"--all"}} { // it is said before the question, which nobody answers
 		if got := ftctl(t.Context(), c, append([]string{"unprotect"}, args...)...); got.code == 0 || !strings.Contains(got.stdout, restart) {
@@ -293,33 +288,4 @@ func TestWhyOfACOLOPair(t *testing.T) {
 			t.Errorf("%+v: %q, want %q", tt.line, got, tt.want)
 		}
 	}
-}
-
-// WantReplicas answers from the fake's plan: a request is unplaced if the plan cannot resolve its pair, and otherwise its move has
-// begun.
-func (f *fake) WantReplicas(_ context.Context, r wire.WantReplicas) (all []wire.ReplicaProgress, err error) {
-	f.wanted = append(f.wanted, r.Specs...)
-	for _, spec := range r.Specs {
-		all = append(all, f.progressOf(spec.Pair, ft.RequestOpen))
-	}
-	return all, f.err
-}
-
-// ReplicaProgress reports that every request with a move is met.
-func (f *fake) ReplicaProgress(_ context.Context, q wire.ReplicaQuery) (all []wire.ReplicaProgress, err error) {
-	for _, pair := range q.Pairs {
-		all = append(all, f.progressOf(pair, ft.RequestMet))
-	}
-	return all, f.err
-}
-
-func (f *fake) progressOf(pair string, state ft.RequestState) (p wire.ReplicaProgress) {
-	p.Pair = pair
-	if i := slices.IndexFunc(f.plan.Unresolved, func(u ft.Problem) bool { return u.Pair == pair }); i >= 0 {
-		p.State, p.Why, p.Remedy = ft.RequestUnplaced, f.plan.Unresolved[i].Reason, f.plan.Unresolved[i].Remedy
-		return p
-	}
-	p.State, p.Plan = state, f.plan.ID
-	p.Move.Move = 1 + slices.IndexFunc(f.plan.Moves, func(m ft.Move) bool { return m.Pair == pair })
-	return p
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -25,7 +26,7 @@ type many struct {
 
 func newMany(guests ...wire.Protectable) *many {
 	m := &many{fake: &fake{}, guests: guests, refuse: map[string]error{}}
-	m.all = func(r wire.ProtectAllRequest) wire.ProtectAll {
+	m.OnProtectAll = func(r wire.ProtectAllRequest) wire.ProtectAll {
 		out := wire.ProtectAll{Version: 1, Limits: ft.Limits{Cluster: 3, HostOut: 2, HostIn: 2}}
 		for _, g := range m.guests {
 			if slices.Contains(r.Without, g.Guest) {
@@ -35,7 +36,7 @@ func newMany(guests ...wire.Protectable) *many {
 		}
 		return out
 	}
-	m.follow = func(_ context.Context, yield func(wire.RunView) error) error { return yield(m.view) }
+	m.Stream = func(_ context.Context, yield func(wire.RunView) error) error { return yield(m.Current) }
 	return m
 }
 
@@ -45,20 +46,20 @@ func (m *many) Protect(_ context.Context, r wire.ProtectRequest) (wire.Protectin
 
 // WantReplicas begins one plan for the requests.
 func (m *many) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
-	m.plan = ft.Plan{ID: "p-1"}
+	m.Proposal = ft.Plan{ID: "p-1"}
 	run := ft.Run{Outcome: ft.RunDone}
 	var names []string
 	for i, w := range r.Specs {
 		names = append(names, w.Pair)
-		m.plan.Moves = append(m.plan.Moves, ft.Move{ID: i + 1, Pair: w.Pair, Domain: w.Pair, To: w.Host, Kind: ft.KindProtect})
+		m.Proposal.Moves = append(m.Proposal.Moves, ft.Move{ID: i + 1, Pair: w.Pair, Domain: w.Pair, To: w.Host, Kind: ft.KindProtect})
 		is := ft.MoveRun{Move: i + 1, Phase: ft.MoveDone}
 		if w.Pair == m.fail {
 			is.Phase, is.Detail = ft.MoveFailed, noSpace
 		}
 		run.Moves = append(run.Moves, is)
 	}
-	run.Plan = m.plan
-	m.view = wire.RunView{Run: run, Orders: []ft.OrderStatus{}}
+	run.Plan = m.Proposal
+	m.Current = wire.RunView{Run: run, Orders: []ft.OrderStatus{}}
 	m.batches = append(m.batches, names)
 	if m.started != nil {
 		m.started()
@@ -109,7 +110,7 @@ func TestProtectAll(t *testing.T) {
 				t.Errorf("%+v, copied %q", got, m.batches)
 			}
 			want := []wire.ProtectAllRequest{{Target: "rack=r1"}, {Target: "rack=r1", Without: []string{"b"}}}
-			if diff := cmp.Diff(m.alls, want); diff != "" {
+			if diff := cmp.Diff(agenttest.Sent[wire.ProtectAllRequest](m.fake), want); diff != "" {
 				t.Errorf("asked (-got +want):\n%s", diff)
 			}
 		})
@@ -139,7 +140,7 @@ func TestProtectAll(t *testing.T) {
 			m := fleet()
 			ctx, cancel := context.WithCancel(t.Context())
 			m.started = cancel
-			m.follow = func(ctx context.Context, _ func(wire.RunView) error) error { <-ctx.Done(); return ctx.Err() } // a long sync
+			m.Stream = func(ctx context.Context, _ func(wire.RunView) error) error { <-ctx.Done(); return ctx.Err() } // a long sync
 			got := ftctl(ctx, m, "protect", "--all", "--yes", "-o", "json")
 			if got.code != 130 || len(m.batches) != 1 || !strings.Contains(got.stderr, "0 guests protected, 5 left; the cluster finishes the syncs already started\n") || !strings.Contains(got.stdout, `"state": "left"`) {
 				t.Errorf("%+v, copied %q: want those that had begun, and no more", got, m.batches)
@@ -169,15 +170,15 @@ func TestDryRunSaysWhere(t *testing.T) {
 		{wire.Protectable{Guest: "web", Why: "no host has enough capacity"}, "but no host can take its secondary: no host has enough capacity\n"},
 	} {
 		c := protects()
-		c.all = func(wire.ProtectAllRequest) wire.ProtectAll {
+		c.OnProtectAll = func(wire.ProtectAllRequest) wire.ProtectAll {
 			return wire.ProtectAll{Guests: []wire.Protectable{tt.guest}}
 		}
 		got := ftctl(t.Context(), c, "protect", "web", "--dry-run")
 		if want := "web on host-a can be protected as it is\n" + tt.want + "dry run: nothing was changed\n"; got.code != 0 || got.stdout != want {
 			t.Errorf("%+v, want %q", got, want)
 		}
-		if len(c.alls) != 1 || c.alls[0].Guest != "web" {
-			t.Errorf("asked %+v: want one guest asked about", c.alls)
+		if asked := agenttest.Sent[wire.ProtectAllRequest](c); len(asked) != 1 || asked[0].Guest != "web" {
+			t.Errorf("asked %+v: want one guest asked about", asked)
 		}
 	}
 }
@@ -189,7 +190,7 @@ func TestGuestsWithoutCapacityShareALine(t *testing.T) {
 	}
 	inTime(t, func(t *testing.T) {
 		c := newMany()
-		c.all = func(wire.ProtectAllRequest) wire.ProtectAll {
+		c.OnProtectAll = func(wire.ProtectAllRequest) wire.ProtectAll {
 			return wire.ProtectAll{Guests: []wire.Protectable{lacking("a", "h2"), lacking("b", "h3")}}
 		}
 		got := ftctl(t.Context(), c, "protect", "--all", "--dry-run")

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 func TestTheOrderOfAProtectedGuestIsChanged(t *testing.T) {
@@ -23,12 +25,12 @@ func TestTheOrderOfAProtectedGuestIsChanged(t *testing.T) {
 	} {
 		inTime(t, func(t *testing.T) {
 			c := protects()
-			c.protecting.Secondary = &ft.Instance{Host: "host-c"}
+			c.Protecting.Secondary = &ft.Instance{Host: "host-c"}
 			got := ftctl(t.Context(), c, strings.Fields("protect "+tt.args)...)
-			if got.code != tt.code || len(c.realProtections()) != tt.changes || len(c.applied) > 0 {
-				t.Fatalf("%s: %+v, asked %+v", tt.args, got, c.protections)
+			if got.code != tt.code || len(realProtections(c)) != tt.changes || len(agenttest.Sent[agenttest.Applied](c)) > 0 {
+				t.Fatalf("%s: %+v, asked %+v", tt.args, got, agenttest.Sent[wire.ProtectRequest](c))
 			}
-			for i, r := range c.protections {
+			for i, r := range agenttest.Sent[wire.ProtectRequest](c) {
 				if request, _ := json.Marshal(r.Start); string(request) != tt.request || i == 0 && !r.Check {
 					t.Errorf("%s: request %d has %s, check %v: want %s", tt.args, i, request, r.Check, tt.request)
 				}

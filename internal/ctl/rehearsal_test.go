@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/archive"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
@@ -22,12 +23,12 @@ func applicationCluster(memoryMiB int64, requests *[]wire.RestoreRequest) *fake 
 			Networks: []wire.GuestNetwork{{Kind: "bridge", Name: "lan"}}, Points: []wire.PointSummary{{Number: 1, Taken: time.Now().Add(-time.Hour)}},
 		}
 	}
-	guests := archivedGuests{guests: map[string]wire.ArchivedGuest{olderUUID: guest("app", olderUUID, "db"), newerUUID: guest("db", newerUUID)}}
+	guests := agenttest.ArchivedGuests{olderUUID: guest("app", olderUUID, "db"), newerUUID: guest("db", newerUUID)}
 	record := func(r wire.RestoreRequest) error {
 		*requests = append(slices.DeleteFunc(*requests, func(earlier wire.RestoreRequest) bool { return earlier.Guest == r.Guest }), r)
 		return nil
 	}
-	return &fake{status: ft.Status{Archives: []ft.Archive{{Name: "far"}}}, snapshot: numbered(2, 2, 2), Archives: answeringArchive{guests, record}}
+	return &fake{Reported: ft.Status{Archives: []ft.Archive{{Name: "far"}}}, Layout: numbered(2, 2, 2), Archived: onFar(guests), OnRestore: record}
 }
 
 func restoreDryRun(t *testing.T, f *fake, args string) result {
@@ -86,7 +87,7 @@ func TestRestoreAllSkipsADeletedGuest(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := applicationCluster(1, new([]wire.RestoreRequest))
-	guests := f.Archives.(answeringArchive).guests
+	guests := f.Archived["far"]
 	deleted := guests[newerUUID]
 	deleted.Deleted = deletedAt
 	guests[newerUUID] = deleted

@@ -18,11 +18,6 @@ import (
 	"ftagent/internal/monitor/report/reporttest"
 )
 
-// GetReport answers as an agent does that has no such route.
-func (f *fake) GetReport(context.Context, published.ReportRequest) (published.Report, error) {
-	return published.Report{}, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}
-}
-
 // withPast is a cluster that has a record. Its report is encoded and decoded, as on the way from a leader.
 type withPast struct {
 	*fake

@@ -12,10 +12,6 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-func (f *fake) Resize(_ context.Context, r wire.ResizeRequest) (wire.Resized, error) {
-	return wire.Resized{Guest: r.Guest, Disk: r.Disk, FromBytes: 1 << 30, Bytes: max(1<<30, r.Bytes)}, f.err
-}
-
 // growing is a cluster that loses its answer whenever the disk has grown.
 type growing struct {
 	*fake
@@ -47,8 +43,8 @@ func TestResize(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &growing{mirroredWeb(ft.MechanismMirror), 20 << 30}
-			c.status.Guests = []ft.GuestStatus{{Name: "web", Pair: "web", State: ft.ServiceRunning}, {Name: "off", State: ft.ServiceOff}}
-			c.status.GuestCount = &ft.GuestCount{}
+			c.Reported.Guests = []ft.GuestStatus{{Name: "web", Pair: "web", State: ft.ServiceRunning}, {Name: "off", State: ft.ServiceOff}}
+			c.Reported.GuestCount = &ft.GuestCount{}
 			if got := ftctl(t.Context(), c, strings.Fields("resize "+args)...); got.code != want.code || c.bytes != want.gib<<30 {
 				t.Errorf("%s: %+v, and it has %d GiB: want %+v", args, got, c.bytes>>30, want)
 			}

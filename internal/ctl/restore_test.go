@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"os"
@@ -10,12 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/archive"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/operation"
 )
 
 const olderUUID, newerUUID = "0a0a0a0a-1b1b-2c2c-3d3d-4e4e4e4e4e4e", "fa0a0a0a-1b1b-2c2c-3d3d-4e4e4e4e4e4e"
@@ -76,19 +75,14 @@ func TestRestoreWarnsOfAPointWhoseTimeMayBeWrong(t *testing.T) {
 	}
 }
 
-// formerGuest is an archive with a point of a guest that the cluster lacks.
-type formerGuest struct{ operation.Archives }
-
-func (formerGuest) ArchivedNames(context.Context, string) (map[string]string, error) {
-	return map[string]string{olderUUID: "db"}, nil
-}
-
-func (formerGuest) ArchivedGuest(context.Context, string, string) (wire.ArchivedGuest, error) {
-	return wire.ArchivedGuest{Points: []wire.PointSummary{{Number: 7, Occasion: wire.Occasion{KeepS: 3600, Reason: "an \x1b upgrade"}}}}, nil
+// onFar returns the archive far with some guests.
+func onFar(guests agenttest.ArchivedGuests) map[string]agenttest.ArchivedGuests {
+	return map[string]agenttest.ArchivedGuests{"far": guests}
 }
 
 func TestTheClusterListsThePointsOfADeletedGuest(t *testing.T) {
-	f := &fake{status: ft.Status{Archives: []ft.Archive{{Name: "far"}}}, Archives: formerGuest{}}
+	db := wire.ArchivedGuest{Name: "db", Points: []wire.PointSummary{{Number: 7, Occasion: wire.Occasion{KeepS: 3600, Reason: "an \x1b upgrade"}}}}
+	f := &fake{Reported: ft.Status{Archives: []ft.Archive{{Name: "far"}}}, Archived: onFar(agenttest.ArchivedGuests{olderUUID: db})}
 	for args, want := range map[string]string{"points": "are no longer backed up: db", "points db": `an \x1b upgrade, kept for`} {
 		if got := ftctl(t.Context(), f, append(strings.Fields(args), "--socket", "/any")...); got.code != 0 || !strings.Contains(got.stdout, want) {
 			t.Errorf("%s: got %+v, want %q", args, got, want)

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -10,11 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/archive"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/operation"
 )
 
 const duplicateMACWarning = "the MAC address 52:54:00:aa:00:01 belongs to several guests (new, old)"
@@ -75,24 +74,6 @@ func TestRestoreAllOnTheArchiveLeavesStoppedGuestsOff(t *testing.T) {
 	}
 }
 
-// archivedGuests is an archive as the cluster sees it, with its guests by UUID.
-type archivedGuests struct {
-	operation.Archives
-	guests map[string]wire.ArchivedGuest
-}
-
-func (a archivedGuests) ArchivedNames(context.Context, string) (map[string]string, error) {
-	names := map[string]string{}
-	for uuid, g := range a.guests {
-		names[uuid] = g.Name
-	}
-	return names, nil
-}
-
-func (a archivedGuests) ArchivedGuest(_ context.Context, _, uuid string) (wire.ArchivedGuest, error) {
-	return a.guests[uuid], nil
-}
-
 func TestRestoreAllInTheClusterLeavesStoppedGuestsOff(t *testing.T) {
 	guest := func(name string, stopped bool, recoveryInstances ...ft.RecoveryInstance) wire.ArchivedGuest {
 		point := wire.PointSummary{Number: 1, Taken: time.Now().Add(-time.Minute), Occasion: wire.Occasion{Stopped: stopped}}
@@ -115,9 +96,9 @@ func TestRestoreAllInTheClusterLeavesStoppedGuestsOff(t *testing.T) {
 		{name: "started on the archive", flag: "--home", old: guest("old", true, serving), new: guest("new", false, serving)},
 	} {
 		f := &fake{
-			status:   ft.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: test.inCluster},
-			snapshot: numbered(2, 2, 2),
-			Archives: acceptingArchive{archivedGuests{guests: map[string]wire.ArchivedGuest{olderUUID: test.old, newerUUID: test.new}}},
+			Reported: ft.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: test.inCluster},
+			Layout:   numbered(2, 2, 2),
+			Archived: onFar(agenttest.ArchivedGuests{olderUUID: test.old, newerUUID: test.new}),
 		}
 		got := ftctl(t.Context(), f, "restore", "--all", test.flag, "--dry-run", "--socket", "/any")
 		if got.code != 0 || !strings.Contains(got.stderr, duplicateMACWarning) {

@@ -11,7 +11,7 @@ import (
 
 func closesRestores(f *fake, r wire.RestoreRequest) error {
 	if r.Do == wire.RestoreClose {
-		f.status.Restores = nil
+		f.Reported.Restores = nil
 	}
 	return nil
 }
@@ -32,8 +32,8 @@ func TestAGuestThatHasStoppedSinceItsRestoreCanBeRestoredAgain(t *testing.T) {
 				done := restoreFrom(8, "earlier", ft.RestoreDone)
 				done.New, done.Halted = tt.isNew, tt.halted
 				f := restoreCluster(closesRestores)
-				f.status.Restores = []ft.RestoreProgress{done}
-				f.status.Guests[0].State = tt.state
+				f.Reported.Restores = []ft.RestoreProgress{done}
+				f.Reported.Guests[0].State = tt.state
 				wantRestore(t, f, tt.args+" --yes", exit.Failed, "was restored by an earlier command, but is not running", tt.says)
 				wantRestore(t, f, tt.args+" --dry-run --no-undo", exit.Done, "The disks of db will be restored from restore point 8")
 			})
@@ -43,13 +43,13 @@ func TestAGuestThatHasStoppedSinceItsRestoreCanBeRestoredAgain(t *testing.T) {
 
 func TestRepeatingTheRestoreOfARunningGuestOnlyCompletesIt(t *testing.T) {
 	f := restoreCluster(closesRestores)
-	f.status.Restores = []ft.RestoreProgress{restoreFrom(6, "earlier", ft.RestoreDone)}
+	f.Reported.Restores = []ft.RestoreProgress{restoreFrom(6, "earlier", ft.RestoreDone)}
 	wantRestore(t, f, "db --yes", exit.Done, "only completes that restore", "first run ftctl restore db --cancel", "db is running on host-a")
 }
 
 func TestAnUnfinishedRestoreWhosePointHasExpired(t *testing.T) {
 	f := restoreCluster(acceptAll)
-	f.status.Restores = []ft.RestoreProgress{restoreFrom(5, "earlier", ft.RestoreReady)}
+	f.Reported.Restores = []ft.RestoreProgress{restoreFrom(5, "earlier", ft.RestoreReady)}
 	wantRestore(t, f, "db --dry-run", exit.Refused, "restore point 5 has expired or is damaged", "choose another one with --at")
 	wantRestore(t, f, "db --at 6 --dry-run --no-undo", exit.Done, "from restore point 6")
 }
@@ -70,8 +70,8 @@ func TestAnEarlierRestoreDoesNotTieAGuestToAHostThatIsRefused(t *testing.T) {
 		})
 		earlier := restoreFrom(8, "earlier", stage)
 		earlier.New, earlier.Host = true, "host-z"
-		f.status.Restores = []ft.RestoreProgress{earlier}
-		f.status.Guests = nil
+		f.Reported.Restores = []ft.RestoreProgress{earlier}
+		f.Reported.Guests = nil
 		wantRestore(t, f, "db --dry-run", tt.code, tt.says)
 	}
 }

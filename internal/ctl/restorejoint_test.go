@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -25,14 +26,14 @@ func shopCluster() *fake {
 	damaged := point(13, 1, "c")
 	damaged.Damaged = "a checksum differs"
 	f := restoreCluster(acceptAll)
-	f.status.Guests = []ft.GuestStatus{
+	f.Reported.Guests = []ft.GuestStatus{
 		{Name: "app", UUID: appUUID, Host: "host-a", State: ft.ServiceRunning},
 		{Name: "db", UUID: dbUUID, Host: "host-b", State: ft.ServiceRunning},
 	}
-	f.Archives = answeringArchive{archivedGuests{guests: map[string]wire.ArchivedGuest{
+	f.Archived["far"] = agenttest.ArchivedGuests{
 		appUUID: {Name: "app", Pair: "app", Points: []wire.PointSummary{point(1, 3, "a"), point(2, 2, "b"), point(3, 1, "c"), point(4, 0, "")}},
 		dbUUID:  {Name: "db", Pair: "db", Points: []wire.PointSummary{point(11, 3, "a"), point(12, 2, "b"), damaged, point(14, 0, "")}},
-	}}, func(wire.RestoreRequest) error { return nil }}
+	}
 	return f
 }
 
@@ -80,7 +81,7 @@ func TestARepeatedJointRestoreKeepsItsInstant(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := shopCluster()
-			f.status.Restores = open
+			f.Reported.Restores = open
 			for _, args := range []string{"app db", "app db --at 1", "db app --at 11", "app db --at 150m", "app db --at 90m"} { // By now, 90m means the next instant.
 				wantJointRestore(t, f, args+" --dry-run", exit.Done, keepsApp, keepsDB)
 			}
@@ -90,9 +91,9 @@ func TestARepeatedJointRestoreKeepsItsInstant(t *testing.T) {
 
 	// db has its old data again, so it alone is rolled back.
 	f := shopCluster()
-	f.status.Restores = []ft.RestoreProgress{started}
-	f.status.Guests[1].Host = "host-c"
-	f.status.Guests[1].FailedOver = &ft.FailedOver{From: "host-b", Outdated: true}
+	f.Reported.Restores = []ft.RestoreProgress{started}
+	f.Reported.Guests[1].Host = "host-c"
+	f.Reported.Guests[1].FailedOver = &ft.FailedOver{From: "host-b", Outdated: true}
 	wantJointRestore(t, f, "app db --dry-run --no-undo", exit.Done, keepsApp, "db will be restored from restore point 11 ")
 }
 
@@ -109,6 +110,6 @@ func wantJointRestore(t *testing.T, f *fake, args string, code int, parts ...str
 
 func TestAllGivesTheGuestsOfAnApplicationOneInstant(t *testing.T) {
 	f := shopCluster()
-	f.status.Guests = nil
+	f.Reported.Guests = nil
 	wantJointRestore(t, f, "--all --dry-run", exit.Done, "app will be recreated from restore point 2 ", "db will be recreated from restore point 12 ")
 }

@@ -1,27 +1,16 @@
 package ctl
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
-
-func (f *fake) PreviewRestore(context.Context, wire.RestoreRequest) (wire.RestorePreview, error) {
-	return wire.RestorePreview{Notes: f.previewNotes, Interfaces: 2}, f.previewErr
-}
-
-// acceptingArchive is an archive whose restores the leader would accept.
-type acceptingArchive struct{ archivedGuests }
-
-func (acceptingArchive) Restore(context.Context, wire.RestoreRequest) (wire.OperationResponse, error) {
-	return wire.OperationResponse{Changed: true}, nil
-}
 
 func TestARollbackListsItsDifferencesBeforeItAsks(t *testing.T) {
 	const difference = "its firmware changes from UEFI back to BIOS"
@@ -40,9 +29,9 @@ func TestARollbackListsItsDifferencesBeforeItAsks(t *testing.T) {
 		"no answer":         {flags: "--dry-run", err: &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer"}, says: "could not be compared"},
 	} {
 		f := &fake{
-			status:       ft.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: []ft.GuestStatus{guest}, GuestCount: &ft.GuestCount{Guests: 1}},
-			Archives:     acceptingArchive{archivedGuests{guests: map[string]wire.ArchivedGuest{olderUUID: archived}}},
-			previewNotes: []string{difference}, previewErr: tt.err,
+			Reported:     ft.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: []ft.GuestStatus{guest}, GuestCount: &ft.GuestCount{Guests: 1}},
+			Archived:     onFar(agenttest.ArchivedGuests{olderUUID: archived}),
+			PreviewNotes: []string{difference}, PreviewErr: tt.err,
 		}
 		got := ftctl(t.Context(), f, strings.Fields("restore db --in-place --archive far --no-undo --socket /any "+tt.flags)...)
 		if got.code != tt.code || !strings.Contains(got.stdout+got.stderr, tt.says) {
@@ -85,7 +74,7 @@ func TestOneCommandCancelsAllUnfinishedRestores(t *testing.T) {
 		closed = append(closed, string(r.Do)+" "+r.Guest)
 		return nil
 	})
-	f.status.Restores = []ft.RestoreProgress{restoreFrom(8, "first", ft.RestoreReady), {Guest: "web", UUID: "u-web", Host: "host-b"}}
+	f.Reported.Restores = []ft.RestoreProgress{restoreFrom(8, "first", ft.RestoreReady), {Guest: "web", UUID: "u-web", Host: "host-b"}}
 	got := ftctl(t.Context(), f, strings.Fields("restore --all --cancel --socket /any")...)
 	if got.code != 0 || !strings.Contains(got.stdout, "The restore of web on host-b was cancelled.") || !slices.Equal(closed, []string{"close db", "close web"}) {
 		t.Errorf("got %+v and the requests %q, want both restores closed", got, closed)

@@ -1,12 +1,12 @@
 package ctl
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -16,23 +16,14 @@ import (
 // each request of a restore.
 func restoreCluster(answer func(*fake, wire.RestoreRequest) error) *fake {
 	points := []wire.PointSummary{{Number: 6, Taken: time.Now().Add(-time.Hour)}, {Number: 8, Taken: time.Now().Add(-time.Minute)}}
-	f := &fake{status: ft.Status{
+	f := &fake{Reported: ft.Status{
 		Archives: []ft.Archive{{Name: "far"}}, GuestCount: &ft.GuestCount{Guests: 1},
 		Guests: []ft.GuestStatus{{Name: "db", UUID: olderUUID, Host: "host-a", State: ft.ServiceRunning}},
 	}}
-	guests := archivedGuests{guests: map[string]wire.ArchivedGuest{olderUUID: {Name: "db", Pair: "db", UUID: olderUUID, Points: points}}}
-	f.Archives = answeringArchive{guests, func(r wire.RestoreRequest) error { return answer(f, r) }}
-	f.snapshot = numbered(2, 2, 2)
+	f.Archived = onFar(agenttest.ArchivedGuests{olderUUID: {Name: "db", Pair: "db", UUID: olderUUID, Points: points}})
+	f.OnRestore = func(r wire.RestoreRequest) error { return answer(f, r) }
+	f.Layout = numbered(2, 2, 2)
 	return f
-}
-
-type answeringArchive struct {
-	archivedGuests
-	answer func(wire.RestoreRequest) error
-}
-
-func (a answeringArchive) Restore(_ context.Context, r wire.RestoreRequest) (wire.OperationResponse, error) {
-	return wire.OperationResponse{}, a.answer(r)
 }
 
 func acceptAll(*fake, wire.RestoreRequest) error { return nil }
@@ -67,11 +58,11 @@ func TestARollbackThatAnotherHasReplacedIsRefused(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := restoreCluster(func(f *fake, r wire.RestoreRequest) error {
 					if r.ID != "dry-run" {
-						f.status.Restores = []ft.RestoreProgress{restoreFrom(8, tt.reported, ft.RestoreFetching)}
+						f.Reported.Restores = []ft.RestoreProgress{restoreFrom(8, tt.reported, ft.RestoreFetching)}
 					}
 					return nil
 				})
-				f.status.Restores = []ft.RestoreProgress{restoreFrom(8, "earlier", ft.RestoreReady)}
+				f.Reported.Restores = []ft.RestoreProgress{restoreFrom(8, "earlier", ft.RestoreReady)}
 				began := time.Now()
 				wantRestore(t, f, "db --at 6 --yes --no-undo", tt.code, tt.says)
 				if took := time.Since(began); took > tt.within {
@@ -99,10 +90,10 @@ func TestWhichPointARestoreTakesAfterAnUnfinishedOne(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := restoreCluster(acceptAll)
-			f.status.Restores = []ft.RestoreProgress{tt.open}
-			f.status.Guests[0].Lost = tt.lost
+			f.Reported.Restores = []ft.RestoreProgress{tt.open}
+			f.Reported.Guests[0].Lost = tt.lost
 			if tt.deleted {
-				f.status.Guests = nil
+				f.Reported.Guests = nil
 			}
 			wantRestore(t, f, "db --dry-run --no-undo", exit.Done, tt.says...)
 		})
@@ -111,7 +102,7 @@ func TestWhichPointARestoreTakesAfterAnUnfinishedOne(t *testing.T) {
 
 func TestARepeatedRollbackKeepsTheWritesOfAGuestThatRunsAgain(t *testing.T) {
 	f := restoreCluster(acceptAll)
-	f.status.Restores = []ft.RestoreProgress{restoreFrom(6, "earlier", ft.RestoreDone)}
+	f.Reported.Restores = []ft.RestoreProgress{restoreFrom(6, "earlier", ft.RestoreDone)}
 	for _, args := range []string{"db", "db --at 6", "db --at 30m"} {
 		wantRestore(t, f, args+" --dry-run", exit.Done, "only completes that restore")
 	}
@@ -123,34 +114,34 @@ func TestADryRunOfAllGuestsPredictsRefusals(t *testing.T) {
 		f := restoreCluster(func(*fake, wire.RestoreRequest) error {
 			return &ft.Fault{Code: ft.FaultRefused, Text: "another guest has the name"}
 		})
-		f.status.Guests = nil
+		f.Reported.Guests = nil
 		wantRestore(t, f, "--all --dry-run", exit.Refused, "another guest has the name")
 	})
 	t.Run("of the second guest with a name", func(t *testing.T) {
 		f := restoreCluster(acceptAll)
-		f.status.Guests = nil
-		guests := f.Archives.(answeringArchive).guests
+		f.Reported.Guests = nil
+		guests := f.Archived["far"]
 		guests[newerUUID] = wire.ArchivedGuest{Name: "db", Pair: "db", Points: []wire.PointSummary{{Number: 1, Taken: time.Now()}}}
 		wantRestore(t, f, "--all --dry-run", exit.Failed, "from restore point 1", "ftctl restore "+olderUUID+" --in-place --as")
 	})
 	t.Run("of the guest's host", func(t *testing.T) {
 		f := restoreCluster(acceptAll)
-		f.status.Guests[0].Lost = &ft.LostGuest{InPlace: true}
-		f.previewErr = &ft.Fault{Code: ft.FaultRefused, Text: "no space"}
+		f.Reported.Guests[0].Lost = &ft.LostGuest{InPlace: true}
+		f.PreviewErr = &ft.Fault{Code: ft.FaultRefused, Text: "no space"}
 		wantRestore(t, f, "--all --dry-run", exit.Failed, "no space", "would fail")
 	})
 }
 
 func TestTheAdviceForADeletedGuestDoesNotFindItsSuccessor(t *testing.T) {
 	f := restoreCluster(acceptAll)
-	f.status.Deleted = []ft.DeletedGuest{{Name: "db", UUID: olderUUID, Replicas: []ft.HostID{"host-b"}}}
-	f.status.Guests[0].UUID = newerUUID
+	f.Reported.Deleted = []ft.DeletedGuest{{Name: "db", UUID: olderUUID, Replicas: []ft.HostID{"host-b"}}}
+	f.Reported.Guests[0].UUID = newerUUID
 	wantRestore(t, f, "--all --dry-run", exit.Done, "ftctl failover "+olderUUID+" --force")
 }
 
 func TestTheForecastForAGuestThatIsOff(t *testing.T) {
 	f := restoreCluster(acceptAll)
-	f.status.Guests[0].State = ft.ServiceOff
+	f.Reported.Guests[0].State = ft.ServiceOff
 	wantRestore(t, f, "db --dry-run --no-undo", exit.Done, "The guest is shut off on host-a, and is started afterwards")
 }
 
@@ -161,7 +152,7 @@ func TestAGuestWithoutImagesNeedsNoUndoBeforeAnythingIsFetched(t *testing.T) {
 		}
 		return nil
 	})
-	f.status.Guests[0].Lost = &ft.LostGuest{InPlace: true}
+	f.Reported.Guests[0].Lost = &ft.LostGuest{InPlace: true}
 	wantRestore(t, f, "db --yes", exit.Refused, "--no-undo")
 	wantRestore(t, f, "--all --yes", exit.Refused, "--no-undo")
 	wantRestore(t, f, "db --dry-run", exit.Done, "The guest is restored on host-a, which has lost the guest's images")
@@ -173,16 +164,16 @@ func TestTheForecastSaysWhatHappensToAnOldCopy(t *testing.T) {
 		ft.ProtectionLevelNone:     "An old copy that returns is stopped",
 	} {
 		f := restoreCluster(acceptAll)
-		f.status.Guests[0].Protection = protection
-		f.status.Guests[0].Lost = &ft.LostGuest{}
+		f.Reported.Guests[0].Protection = protection
+		f.Reported.Guests[0].Lost = &ft.LostGuest{}
 		wantRestore(t, f, "db --dry-run", exit.Done, want)
 	}
 }
 
 func TestTheForecastNamesADiskWithoutData(t *testing.T) {
 	f := restoreCluster(acceptAll)
-	f.status.Guests = nil
-	points := f.Archives.(answeringArchive).guests[olderUUID].Points
+	f.Reported.Guests = nil
+	points := f.Archived["far"][olderUUID].Points
 	points[1].Skipped = []string{"vda"}
 	wantRestore(t, f, "db --dry-run", exit.Done, "disk vda will be empty", "restore point 6 is the last one that contains the disk")
 	points[0].Skipped = []string{"vda"}

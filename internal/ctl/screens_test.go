@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"bytes"
-	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -14,10 +13,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
@@ -35,7 +34,7 @@ func TestScreens(t *testing.T) {
 			name := fmt.Sprintf("%d-hosts-%d-columns.txt", size.hosts, columns)
 			t.Run(name, func(t *testing.T) {
 				var got strings.Builder
-				for _, command := range []string{"status", "hosts", "matrix", "plan show", "plan show " + c.plans.Stored[0].Plan.ID, "drill rack=r1", "protect --all --dry-run"} {
+				for _, command := range []string{"status", "hosts", "matrix", "plan show", "plan show " + c.Ledger.Plans[0].Plan.ID, "drill rack=r1", "protect --all --dry-run"} {
 					shot(t, &got, c, columns, command)
 				}
 				file := filepath.Join("testdata", "screens", name)
@@ -82,7 +81,7 @@ func shot(t *testing.T, to *strings.Builder, c Cluster, columns int, command str
 }
 
 // inWork returns a cluster that has a host of each kind, and a running plan.
-func inWork(t *testing.T, hosts, racks, pairs int) working {
+func inWork(t *testing.T, hosts, racks, pairs int) *fake {
 	t.Helper()
 	s := numbered(hosts, racks, pairs)
 	s.Hosts[2].Draining = true
@@ -108,22 +107,22 @@ func inWork(t *testing.T, hosts, racks, pairs int) working {
 		run.Moves = append(run.Moves, r)
 	}
 	leader := ft.HostID("host-1")
-	c := &fake{status: fdmatrix.Status(s), view: wire.RunView{Run: run}}
-	c.status.Leader, c.status.Term, c.status.ViewAgeS = &leader, 4, 1.2
-	c.status.CountInstances()
+	c := &fake{Reported: fdmatrix.Status(s), Protecting: wire.Protecting{Kind: ft.MechanismMirror}, Current: wire.RunView{Run: run}}
+	c.Reported.Leader, c.Reported.Term, c.Reported.ViewAgeS = &leader, 4, 1.2
+	c.Reported.CountInstances()
 	sum := run.Summary()
-	c.status.Run = &sum
+	c.Reported.Run = &sum
 	drained := ft.AuditInfo{By: "ann@host-1", At: now, Reason: "new power supply"}
-	c.status.Controls = &ft.Controls{Drains: []ft.Control{{Target: "host-3", AuditInfo: drained}}}
-	c.plans.Stored = []ft.StoredPlan{{Plan: plan, Stored: drained}}
-	c.plans.Stored[0].Plan.ID = "p-1"
-	c.snapshot, c.all = s, func(wire.ProtectAllRequest) wire.ProtectAll { return unpaired(c.status.Hosts) }
-	c.status.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 4.9, PromoteAfterS: 20, Voters: []ft.HostID{"host-1", "host-2", "host-3"}}
-	for i := range c.status.Hosts {
-		c.status.Hosts[i].Others = new(2)
+	c.Reported.Controls = &ft.Controls{Drains: []ft.Control{{Target: "host-3", AuditInfo: drained}}}
+	c.Ledger.Plans = []ft.StoredPlan{{Plan: plan, Stored: drained}}
+	c.Ledger.Plans[0].Plan.ID = "p-1"
+	c.Layout, c.OnProtectAll = s, func(wire.ProtectAllRequest) wire.ProtectAll { return unpaired(c.Reported.Hosts) }
+	c.Reported.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 4.9, PromoteAfterS: 20, Voters: []ft.HostID{"host-1", "host-2", "host-3"}}
+	for i := range c.Reported.Hosts {
+		c.Reported.Hosts[i].Others = new(2)
 	}
-	c.status = withGuestList(c.status) // once, rather than for each request
-	return working{c}
+	c.Reported = agenttest.WithGuestList(c.Reported) // once, rather than for each request
+	return c
 }
 
 // unpaired returns two unpaired guests on each host. Some of them cannot have a copy.
@@ -142,16 +141,6 @@ func unpaired(hosts []ft.HostStatus) (all wire.ProtectAll) {
 		all.Guests = append(all.Guests, g)
 	}
 	return all
-}
-
-// working knows the running plan, and has others stored.
-type working struct{ *fake }
-
-func (w working) Run(_ context.Context, plan string) (wire.RunView, error) {
-	if plan != operation.CurrentRun && plan != w.view.Run.Plan.ID {
-		return wire.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: "it never ran"}
-	}
-	return w.view, nil
 }
 
 // Every output fits the terminal. Names are never broken, so that they can be copied; long ones need more than 80

@@ -5,15 +5,17 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/wire"
 )
 
 func TestSeparateByIsSent(t *testing.T) {
 	f := &fake{}
 	got := ftctl(t.Context(), f, "pair", "set", "db", "--primary", "host-a/db-p", "--secondary", "host-f/db-s", "--separate-by", "rack,power")
-	if got.code != 0 || len(f.set) != 1 || !slices.Equal(f.set[0].SeparateBy, ft.SeparateBy{"rack", "power"}) {
-		t.Errorf("exit %d, stderr %q, set %+v", got.code, got.stderr, f.set)
+	if got.code != 0 || len(agenttest.Sent[wire.PairSet](f)) != 1 || !slices.Equal(agenttest.Sent[wire.PairSet](f)[0].SeparateBy, ft.SeparateBy{"rack", "power"}) {
+		t.Errorf("exit %d, stderr %q, set %+v", got.code, got.stderr, agenttest.Sent[wire.PairSet](f))
 	}
 	pair := []string{"pair", "set", "db", "--primary", "host-a/db-p", "--secondary", "host-f/db-s"}
 	for _, tt := range []struct {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -20,16 +21,16 @@ func withTwoReplicas(inSync bool) *fake {
 	if !inSync {
 		replicas[1].Reason, g.Reason = "it is behind", "1 of 2 replicas; it is behind"
 	}
-	f := &fake{snapshot: numbered(3, 3, 0), standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
-	f.protecting = wire.Protecting{Pair: "web", Kind: ft.MechanismMirror, Host: "host-1", Secondary: &half("host-2").Instance}
-	f.status = ft.Status{Settled: true, Leader: new(ft.HostID("host-1")), Failover: &ft.FailoverTerms{}, Summary: ft.Compliance{Pairs: 1, Compliant: 1}, Pairs: []ft.PairStatus{{
+	f := &fake{Layout: numbered(3, 3, 0), FailoverViews: []wire.FailoverView{standing(ft.FailoverDone, "")}}
+	f.Protecting = wire.Protecting{Pair: "web", Kind: ft.MechanismMirror, Host: "host-1", Secondary: &half("host-2").Instance}
+	f.Reported = ft.Status{Settled: true, Leader: new(ft.HostID("host-1")), Failover: &ft.FailoverTerms{}, Summary: ft.Compliance{Pairs: 1, Compliant: 1}, Pairs: []ft.PairStatus{{
 		Name: "web", Mechanism: ft.MechanismMirror, Status: ft.PairCompliant, Primary: half("host-1"), Secondaries: []ft.InstanceStatus{*half("host-2"), *half("host-3")},
 		Protection: &ft.PairProtection{State: ft.ProtectionProtected, Wanted: 2, Replicas: replicas},
 	}}}
-	for _, h := range f.snapshot.Hosts {
-		f.status.Hosts, f.status.Failover.Voters = append(f.status.Hosts, ft.HostStatus{Host: h, Others: new(0)}), append(f.status.Failover.Voters, h.Name)
+	for _, h := range f.Layout.Hosts {
+		f.Reported.Hosts, f.Reported.Failover.Voters = append(f.Reported.Hosts, ft.HostStatus{Host: h, Others: new(0)}), append(f.Reported.Failover.Voters, h.Name)
 	}
-	summary.Fill(&f.status, []ft.GuestStatus{g}, nil)
+	summary.Fill(&f.Reported, []ft.GuestStatus{g}, nil)
 	return f
 }
 
@@ -80,7 +81,7 @@ func TestNewGuestsHaveTheDefaultNumberOfReplicas(t *testing.T) {
 		"whatif --add 1cpu,1GiB --replicas 1":      0,
 	} {
 		f := withTwoReplicas(true)
-		f.status.DefaultReplicas = 3
+		f.Reported.DefaultReplicas = 3
 		if got := ftctl(t.Context(), f, strings.Fields(command+" --exit-code")...); got.code != want {
 			t.Errorf("%s: got %+v, want %d", command, got, want)
 		}
@@ -91,9 +92,9 @@ func TestASwitchoverPrefersAnOpenHostInSync(t *testing.T) {
 	for inSync, want := range map[bool]ft.HostID{true: "host-3", false: "host-2"} {
 		inTime(t, func(t *testing.T) {
 			f := withTwoReplicas(inSync)
-			f.status.Hosts[1].Cordoned = true
-			if got := ftctl(t.Context(), f, "switch", "web", "web", "--yes"); got.code != 0 || len(f.failovers) != 1 || f.failovers[0].To != want {
-				t.Errorf("got %+v and %+v, want one switchover to %s", got, f.failovers, want)
+			f.Reported.Hosts[1].Cordoned = true
+			if got := ftctl(t.Context(), f, "switch", "web", "web", "--yes"); got.code != 0 || len(agenttest.Sent[wire.FailoverRequest](f)) != 1 || agenttest.Sent[wire.FailoverRequest](f)[0].To != want {
+				t.Errorf("got %+v and %+v, want one switchover to %s", got, agenttest.Sent[wire.FailoverRequest](f), want)
 			}
 		})
 	}
@@ -101,22 +102,22 @@ func TestASwitchoverPrefersAnOpenHostInSync(t *testing.T) {
 
 func TestFailoverToTheOnlyReplicaNamesNoHost(t *testing.T) {
 	inTime(t, func(t *testing.T) {
-		f := &fake{standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
-		if got := ftctl(t.Context(), f, "failover", "web", "--to", "host-c"); got.code != exit.Refused || len(f.failovers) > 0 {
-			t.Errorf("another host: got %+v and %+v", got, f.failovers)
+		f := &fake{FailoverViews: []wire.FailoverView{standing(ft.FailoverDone, "")}}
+		if got := ftctl(t.Context(), f, "failover", "web", "--to", "host-c"); got.code != exit.Refused || len(agenttest.Sent[wire.FailoverRequest](f)) > 0 {
+			t.Errorf("another host: got %+v and %+v", got, agenttest.Sent[wire.FailoverRequest](f))
 		}
-		if got := ftctl(t.Context(), f, "failover", "web", "--to", "host-b"); got.code != 0 || f.failovers[0].To != "" {
-			t.Errorf("got %+v and %+v", got, f.failovers)
+		if got := ftctl(t.Context(), f, "failover", "web", "--to", "host-b"); got.code != 0 || agenttest.Sent[wire.FailoverRequest](f)[0].To != "" {
+			t.Errorf("got %+v and %+v", got, agenttest.Sent[wire.FailoverRequest](f))
 		}
 	})
 }
 
 func TestARoundSaysWhoWillBeUnprotected(t *testing.T) {
 	for hosts, want := range map[int]string{2: "web: about 20m40s, during the work on host-2, host-1; resyncs add up to 3m20s\n", 3: "REPLICATED THROUGHOUT by copying"} {
-		f := &fleet{copies: ft.ProtectionProtected}
-		f.snapshot = numbered(hosts, hosts, 0)
-		f.snapshot.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismMirror, Primary: &ft.Instance{Domain: "web", Host: "host-1"}, Secondaries: []ft.Instance{{Domain: "web", Host: "host-2"}}}}
-		f.snapshot.Pairs[0].CopyGiB, f.snapshot.Policy.SyncBandwidthMiB = 25, 256
+		f := newFleet(numbered(hosts, hosts, 0))
+		f.copies = ft.ProtectionProtected
+		f.Layout.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismMirror, Primary: &ft.Instance{Domain: "web", Host: "host-1"}, Secondaries: []ft.Instance{{Domain: "web", Host: "host-2"}}}}
+		f.Layout.Pairs[0].CopyGiB, f.Layout.Policy.SyncBandwidthMiB = 25, 256
 		if got := ftctl(t.Context(), f, "maintain", "--all", "--each", "true", "--dry-run"); got.code != 0 || !strings.Contains(got.stdout, want) {
 			t.Errorf("%d hosts: got %+v, want %q", hosts, got, want)
 		}
@@ -125,8 +126,8 @@ func TestARoundSaysWhoWillBeUnprotected(t *testing.T) {
 
 func TestARoundSaysWhenNoVoterIsSpare(t *testing.T) {
 	for voters, want := range map[int]bool{3: true, 5: false} {
-		f := &fleet{copies: ft.ProtectionProtected, voters: []ft.HostID{"host-1", "host-2", "host-3", "host-4", "host-5"}[:voters]}
-		f.snapshot = numbered(5, 5, 1)
+		f := newFleet(numbered(5, 5, 1))
+		f.copies, f.VoterHosts = ft.ProtectionProtected, []ft.HostID{"host-1", "host-2", "host-3", "host-4", "host-5"}[:voters]
 		got := ftctl(t.Context(), f, "maintain", "host-3", "host-4", "--each", "true", "--dry-run")
 		if got.code != 0 || strings.Contains(got.stdout, "NO VOTER TO SPARE during the work on host-3:") != want {
 			t.Errorf("%d voters: got %+v, want the warning: %v", voters, got, want)
@@ -136,7 +137,7 @@ func TestARoundSaysWhenNoVoterIsSpare(t *testing.T) {
 
 func TestTheReplicaOfAStoppedGuestHoldsNoHostUp(t *testing.T) {
 	f := withTwoReplicas(false)
-	f.status.Pairs[0].Primary, f.status.Pairs[0].Stopped = nil, ft.ServiceOff
+	f.Reported.Pairs[0].Primary, f.Reported.Pairs[0].Stopped = nil, ft.ServiceOff
 	if got := ftctl(t.Context(), f, "ok-to-stop", "host-2"); got.code != 0 {
 		t.Errorf("got %+v, want it OK", got)
 	}
@@ -144,8 +145,8 @@ func TestTheReplicaOfAStoppedGuestHoldsNoHostUp(t *testing.T) {
 
 func TestARoundAdvisesFiveVotersOnlyWithFiveHosts(t *testing.T) {
 	for hosts, want := range map[int]bool{3: false, 5: true} {
-		f := &fleet{copies: ft.ProtectionProtected, voters: []ft.HostID{"host-1", "host-2", "host-3"}}
-		f.snapshot = numbered(hosts, hosts, 1)
+		f := newFleet(numbered(hosts, hosts, 1))
+		f.copies, f.VoterHosts = ft.ProtectionProtected, []ft.HostID{"host-1", "host-2", "host-3"}
 		got := ftctl(t.Context(), f, "maintain", "host-3", "--each", "true", "--dry-run")
 		if !strings.Contains(got.stdout, "NO VOTER TO SPARE") || strings.Contains(got.stdout, "five voters") != want {
 			t.Errorf("%d hosts: got %+v, want the warning, and the advice: %v", hosts, got, want)

@@ -43,7 +43,7 @@ func TestDays(t *testing.T) {
 func TestSinceTakesATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, got := withWindows(), time.Duration(0)
-		f.events = func(filter wire.EventFilter) ([]ft.Event, error) { got = filter.Since; return nil, nil }
+		f.OnEvents = func(filter wire.EventFilter) ([]ft.Event, error) { got = filter.Since; return nil, nil }
 		for typed, want := range map[string]time.Duration{
 			"0": 0, "90m": 90 * time.Minute, "2 hours ago": 2 * time.Hour, "yesterday": 24 * time.Hour,
 			time.Now().Add(-50 * time.Hour).Format(time.DateTime): 50 * time.Hour,

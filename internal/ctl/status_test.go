@@ -49,7 +49,7 @@ func TestStatusOfManyBadPairs(t *testing.T) {
 	}
 	s.Pairs[3999].Lost, s.Pairs[3999].Status, s.Pairs[3999].Reason = ft.LostBoth, ft.PairUnknown, "host-a and host-b, where its instances are, are dead"
 	s.Pairs[3999].Short = nil
-	got := ftctl(t.Context(), &fake{status: s}, "status")
+	got := ftctl(t.Context(), &fake{Reported: s}, "status")
 	if n := strings.Count(got.stdout, "\n"); n > 40 {
 		t.Errorf("%d lines", n)
 	}
@@ -66,7 +66,7 @@ func TestStatusOfManyBadPairs(t *testing.T) {
 
 // In a large cluster the problems are still easy to see.
 func TestStatusOfALargeCluster(t *testing.T) {
-	got := ftctl(t.Context(), &fake{status: cluster(480, 17)}, "status")
+	got := ftctl(t.Context(), &fake{Reported: cluster(480, 17)}, "status")
 	want := `GUESTS 480   DEGRADED 1   STANDBY-ONLY 479   PROTECTED 0   (unprotected guests not counted)
 
 WARNING  vm-0 is degraded
@@ -84,10 +84,10 @@ vm-0   host-a (r00)   host-b (r00)   non-compliant   same rack
 	if diff := cmp.Diff(want, got.stdout); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if got := ftctl(t.Context(), &fake{status: cluster(480, 17)}, "matrix", "-o", "wide"); strings.Count(got.stdout, "\n") != 19 {
+	if got := ftctl(t.Context(), &fake{Reported: cluster(480, 17)}, "matrix", "-o", "wide"); strings.Count(got.stdout, "\n") != 19 {
 		t.Errorf("matrix has %d lines, want all 19:\n%s", strings.Count(got.stdout, "\n"), got.stdout)
 	}
-	if got := ftctl(t.Context(), &fake{status: cluster(480, 17)}, "pairs"); strings.Count(got.stdout, "\n") != 481 {
+	if got := ftctl(t.Context(), &fake{Reported: cluster(480, 17)}, "pairs"); strings.Count(got.stdout, "\n") != 481 {
 		t.Errorf("pairs has %d lines, want all 481", strings.Count(got.stdout, "\n"))
 	}
 }
@@ -96,7 +96,7 @@ vm-0   host-a (r00)   host-b (r00)   non-compliant   same rack
 func TestJSONIsPlain(t *testing.T) {
 	s := cluster(1, 1)
 	s.Pairs[0].Reason = "a < b & c > d"
-	got := ftctl(t.Context(), &fake{status: s}, "status", "-o", "json")
+	got := ftctl(t.Context(), &fake{Reported: s}, "status", "-o", "json")
 	if !strings.Contains(got.stdout, `      "reason": "a < b & c > d"`) || !strings.HasSuffix(got.stdout, "\n}\n") {
 		t.Errorf("got\n%s", got.stdout)
 	}
@@ -116,12 +116,12 @@ func TestOutputErrorIsNotSuccess(t *testing.T) {
 func TestStatusOfAHostThatIsBeingSwitchedOff(t *testing.T) {
 	at := time.Date(2026, 1, 5, 3, 12, 0, 0, time.Local)
 	is := ft.SwitchOff{Control: ft.Control{Target: "host-b", AuditInfo: ft.AuditInfo{At: at, Reason: "it is lost, and web could continue elsewhere"}}, Attempt: 1, Running: true}
-	c := &fake{status: ft.Status{Controls: &ft.Controls{SwitchOffs: []ft.SwitchOff{is}}}}
+	c := &fake{Reported: ft.Status{Controls: &ft.Controls{SwitchOffs: []ft.SwitchOff{is}}}}
 	const line = "FENCE  host-b is being powered off (started 03:12 (5 Jan)): it is lost, and web could continue elsewhere"
 	if got := ftctl(t.Context(), c, "status").stdout; !strings.Contains(got, line+"\n") {
 		t.Errorf("%s\nwant the line %s", got, line)
 	}
-	c.status.Controls.SwitchOffs[0].Detail = "fence_x: no answer"
+	c.Reported.Controls.SwitchOffs[0].Detail = "fence_x: no answer"
 	if got := ftctl(t.Context(), c, "status").stdout; !strings.Contains(got, line+"; it may still be on: fence_x, no answer\n") {
 		t.Errorf("%s\nwant why it may be on", got)
 	}

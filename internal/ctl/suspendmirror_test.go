@@ -10,7 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/base/tier"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -18,14 +20,34 @@ import (
 )
 
 func mirroredWeb(kind ft.Mechanism) *fake {
-	return &fake{status: ft.Status{Pairs: []ft.PairStatus{{Name: "web", Mechanism: kind}}}}
+	return &fake{Reported: ft.Status{Pairs: []ft.PairStatus{{Name: "web", Mechanism: kind}}}}
 }
 
 func suspendedWeb() *fake {
 	c := mirroredWeb(ft.MechanismMirror)
-	p := &c.status.Pairs[0]
+	p := &c.Reported.Pairs[0]
 	p.Status, p.Protection = ft.PairUnprotected, &ft.PairProtection{Suspended: &ft.Suspension{}}
 	return c
+}
+
+// failingSuspension returns a cluster in which the mirroring of web can be resumed, but not suspended.
+func failingSuspension(err error) *fake {
+	c := mirroredWeb(ft.MechanismMirror)
+	c.Before = agenttest.On(func(r wire.SuspendRequest) error {
+		if r.ForS == 0 {
+			return nil
+		}
+		return err
+	})
+	return c
+}
+
+// suspensions returns the seconds of each request.
+func suspensions(c *fake) (all []int64) {
+	for _, r := range agenttest.Sent[wire.SuspendRequest](c) {
+		all = append(all, r.ForS)
+	}
+	return all
 }
 
 // The command runs while the mirroring is suspended, and its exit code is ftctl's.
@@ -51,23 +73,15 @@ func TestBackup(t *testing.T) {
 		{name: "end of none", c: mirroredWeb(ft.MechanismMirror), args: []string{"web", "--end"}, stdout: "the mirroring of web is not suspended", want: []int64{0}},
 		{
 			name: "its host does not answer", args: []string{"web", "--", "echo", "web"}, code: exit.Unavailable, stderr: "echo was not run: away", want: []int64{begins},
-			c: func() *fake {
-				c := mirroredWeb(ft.MechanismMirror)
-				c.suspendErr = &ft.Fault{Code: ft.FaultUnavailable, Text: "away", NotApplied: true}
-				return c
-			}(),
+			c: failingSuspension(&ft.Fault{Code: ft.FaultUnavailable, Text: "away", NotApplied: true}),
 		},
 		{name: "nothing", c: mirroredWeb(ft.MechanismMirror), args: []string{"web"}, code: exit.Usage, stderr: "specify -- COMMAND, --begin or --end"},
 		{name: "too much", c: mirroredWeb(ft.MechanismMirror), args: []string{"web", "--end", "--", "true"}, code: exit.Usage, stderr: "give only one of -- COMMAND, --begin and --end"},
 		{name: "too long", c: mirroredWeb(ft.MechanismMirror), args: []string{"web", "--begin", "--for", "2d"}, code: exit.Usage, stderr: "want 1s to 24h"},
-		{name: "no leader", c: &fake{err: &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader"}}, args: []string{"web", "--", "echo", "web"}, code: exit.Unavailable, stderr: "no leader"},
+		{name: "no leader", c: &fake{Err: &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader"}}, args: []string{"web", "--", "echo", "web"}, code: exit.Unavailable, stderr: "no leader"},
 		{
 			name: "refused", args: []string{"web", "--", "echo", "web"}, code: exit.Refused, stderr: "echo was not run: no", want: []int64{begins, 0},
-			c: func() *fake {
-				c := mirroredWeb(ft.MechanismMirror)
-				c.suspendErr = &ft.Fault{Code: ft.FaultRefused, Text: "no"}
-				return c
-			}(),
+			c: failingSuspension(&ft.Fault{Code: ft.FaultRefused, Text: "no"}),
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -75,8 +89,8 @@ func TestBackup(t *testing.T) {
 			if got.code != tt.code || !strings.HasPrefix(got.stdout, tt.stdout) || tt.stdout == "" && got.stdout != "" || !strings.Contains(got.stderr, tt.stderr) {
 				t.Errorf("%d, %q, %q; want %d, %q, %q", got.code, got.stdout, got.stderr, tt.code, tt.stdout, tt.stderr)
 			}
-			if !slices.Equal(tt.c.suspended, tt.want) {
-				t.Errorf("suspended for %v s, want %v", tt.c.suspended, tt.want)
+			if !slices.Equal(suspensions(tt.c), tt.want) {
+				t.Errorf("suspended for %v s, want %v", suspensions(tt.c), tt.want)
 			}
 		})
 	}
@@ -97,8 +111,8 @@ func TestBackupIsInterrupted(t *testing.T) {
 	}()
 	c := mirroredWeb(ft.MechanismMirror)
 	got := ftctl(ctx, c, "suspend-mirror", "web", "--", "sh", "-c", "trap 'echo ended >"+file+"; exit 0' TERM; echo runs >"+file+"; while :; do sleep 0.01; done")
-	if b, _ := os.ReadFile(file); got.code != exit.Interrupted || string(b) != "ended\n" || len(c.suspended) != 2 || c.suspended[1] != 0 {
-		t.Errorf("%+v, the command has %s, suspended for %v s", got, b, c.suspended)
+	if b, _ := os.ReadFile(file); got.code != exit.Interrupted || string(b) != "ended\n" || len(suspensions(c)) != 2 || suspensions(c)[1] != 0 {
+		t.Errorf("%+v, the command has %s, suspended for %v s", got, b, suspensions(c))
 	}
 }
 
@@ -113,10 +127,10 @@ func TestBackupDoesNotWaitForItsCommand(t *testing.T) {
 		}
 		interrupt()
 	}()
-	c := &fake{status: ft.Status{Pairs: []ft.PairStatus{lineOf("my-vm", "my vm")}}}
+	c := &fake{Reported: ft.Status{Pairs: []ft.PairStatus{lineOf("my-vm", "my vm")}}}
 	got := ftctl(ctx, c, "suspend-mirror", "my vm", "--", "sh", "-c", `exec >&- 2>&-; trap '' TERM; : >"$0"; while [ -e "$0" ]; do sleep 0.1; done`, file)
-	if got.code != exit.Interrupted || len(c.suspended) != 1 || !strings.Contains(got.stderr, "is still running") || !strings.Contains(got.stderr, "ftctl suspend-mirror 'my vm' --end") {
-		t.Errorf("%+v, suspended for %v s", got, c.suspended)
+	if got.code != exit.Interrupted || len(suspensions(c)) != 1 || !strings.Contains(got.stderr, "is still running") || !strings.Contains(got.stderr, "ftctl suspend-mirror 'my vm' --end") {
+		t.Errorf("%+v, suspended for %v s", got, suspensions(c))
 	}
 }
 
@@ -124,6 +138,9 @@ func TestBackupDoesNotWaitForItsCommand(t *testing.T) {
 type leaderless struct{ *fake }
 
 func (leaderless) Suspend(ctx context.Context, _ wire.SuspendRequest) (ft.Suspension, error) {
+	if api.IsDryRun(ctx) {
+		return ft.Suspension{}, nil
+	}
 	<-ctx.Done()
 	return ft.Suspension{}, noLeader
 }
@@ -150,8 +167,7 @@ func TestBackupDoesNotWaitForALeader(t *testing.T) {
 
 func TestBackupSaysUntilWhenItWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, until := mirroredWeb(ft.MechanismMirror), ft.ZonedDate(time.Now().Add(30*time.Minute))
-		c.suspendErr = ft.BusyWith("web", "a backup")
+		c, until := failingSuspension(ft.BusyWith("web", "a backup")), ft.ZonedDate(time.Now().Add(30*time.Minute))
 		if got := ftctl(t.Context(), c, "suspend-mirror", "web", "--", "true"); got.code == exit.Done || strings.Count(got.stderr, "true is waiting, until "+until) != 1 {
 			t.Errorf("%+v", got)
 		}

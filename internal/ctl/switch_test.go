@@ -7,58 +7,32 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/agent/agenttest"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
-
-// hasty is a leader that has not heard yet that the secondary is complete.
-type hasty struct {
-	*fake
-	refusals int
-}
-
-func (h *hasty) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
-	if h.refusals--; h.refusals >= 0 {
-		return wire.FailoverView{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: "not yet"}
-	}
-	return h.fake.StartFailover(ctx, r)
-}
 
 // A switch directly after ftctl protect waits for the leader. If the secondary is really missing, it gives up.
 func TestSwitchWaitsForTheLeader(t *testing.T) {
 	for refusals, code := range map[int]int{0: 0, 5: 0, 1 << 20: exit.Refused} {
 		inTime(t, func(t *testing.T) {
 			half := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
-			f := &fake{standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
-			f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}}}
-			got := ftctl(t.Context(), &hasty{f, refusals}, "switch", "web", "--yes")
+			f := &fake{FailoverViews: []wire.FailoverView{standing(ft.FailoverDone, "")}}
+			f.Reported.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}}}
+			f.Before = agenttest.On(func(wire.FailoverRequest) error {
+				if len(agenttest.Sent[wire.FailoverRequest](f)) > refusals {
+					return nil
+				}
+				return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: "not yet"}
+			})
+			got := ftctl(t.Context(), f, "switch", "web", "--yes")
 			if got.code != code || code == 0 && !strings.Contains(got.stdout, "web is running on host-b") {
 				t.Errorf("%d refusals: %+v, want exit %d", refusals, got, code)
 			}
 		})
 	}
-}
-
-// roaming is a cluster with a guest whose disks are on shared storage. It writes down what it is asked for.
-type roaming struct {
-	*fake
-	log []string
-}
-
-func (r *roaming) Propose(ctx context.Context, q wire.PlanRequest) (ft.Plan, error) {
-	switch {
-	case q.Unprotect != "":
-		r.log, r.status.Pairs = append(r.log, "unprotect "+q.Unprotect), nil
-	case q.Migrate != nil:
-		r.log = append(r.log, "migrate "+q.Migrate.Guest+" to "+string(q.Migrate.Host)+" for "+q.Migrate.Kind.String())
-	}
-	return r.fake.Propose(ctx, q)
-}
-
-func (r *roaming) WantReplicas(ctx context.Context, q wire.WantReplicas) ([]wire.ReplicaProgress, error) {
-	r.log = append(r.log, "protect "+q.Specs[0].Pair)
-	return r.fake.WantReplicas(ctx, q)
 }
 
 // A guest without a copy is live-migrated. Whether that works or not, it is protected again, with its own level of separation.
@@ -68,41 +42,54 @@ func TestSwitchOfAGuestOnSharedStorage(t *testing.T) {
 			half := func(h ft.HostID) *ft.InstanceStatus {
 				return &ft.InstanceStatus{Instance: ft.Instance{Host: h, Domain: "web"}}
 			}
-			f := &fake{protecting: wire.Protecting{Pair: "web", Host: "host-b", Kind: ft.MechanismMirror}}
-			f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}, Protection: &ft.PairProtection{Shared: true}}}
-			f.snapshot = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy(), Pairs: []ft.Pair{{
+			f := &fake{Reported: ft.Status{Settled: true}, Protecting: wire.Protecting{Pair: "web", Host: "host-b", Kind: ft.MechanismMirror}}
+			f.Reported.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}, Protection: &ft.PairProtection{Shared: true}}}
+			f.Layout = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy(), Pairs: []ft.Pair{{
 				Name: "web", Mechanism: ft.MechanismMirror, Separation: ft.LevelPod, Primary: &ft.Instance{Domain: "web", Host: "host-a"}, Secondaries: []ft.Instance{{Domain: "web", Host: "host-b"}},
 			}}}
 			for _, h := range []ft.HostID{"host-a", "host-b"} {
-				f.snapshot.Hosts = append(f.snapshot.Hosts, ft.Host{Name: h, Labels: ft.Labels{Pod: string(h), Rack: string(h)}})
+				f.Layout.Hosts = append(f.Layout.Hosts, ft.Host{Name: h, Labels: ft.Labels{Pod: string(h), Rack: string(h)}})
 			}
-			f.plan = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", From: "host-a", To: "host-b"}}}
+			f.Proposal = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", From: "host-a", To: "host-b"}}}
 			ends := func(how ft.MovePhase) []wire.RunView {
-				return []wire.RunView{{Run: ft.Run{Plan: f.plan, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: how}}}}}
+				return []wire.RunView{{Run: ft.Run{Plan: f.Proposal, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: how}}}}}
 			}
 			if phase == ft.MoveFailed {
-				f.protecting.Host = "host-a"
+				f.Protecting.Host = "host-a"
 			}
 			synced := ends(ft.MoveDone)
-			synced[0].Run.Plan = protects().plan
-			f.follow = streams(ends(ft.MoveDone), ends(phase), synced)
-			f.status.Pairs[0].Protection.Hosts = ft.GuestHosts{Allowed: ft.AllowedHosts{"host-a", "host-b"}, Preferred: "host-a"}
-			r := &roaming{fake: f}
-			f.status.Pairs[0].DisallowedHosts = []ft.HostID{"host-b"}
-			if got := ftctl(t.Context(), r, "switch", "web", "--yes"); got.code != exit.Refused || len(r.log) > 0 {
-				t.Errorf("to a host that is not allowed: %+v after %q; want a refusal", got, r.log)
+			synced[0].Run.Plan = protects().Proposal
+			f.Stream = streams(ends(ft.MoveDone), ends(phase), synced)
+			f.Reported.Pairs[0].Protection.Hosts = ft.GuestHosts{Allowed: ft.AllowedHosts{"host-a", "host-b"}, Preferred: "host-a"}
+			var log []string
+			f.Before = func(request any) error {
+				switch r := request.(type) {
+				case wire.WantReplicas:
+					log = append(log, "protect "+r.Specs[0].Pair)
+				case wire.PlanRequest:
+					if r.Unprotect != "" {
+						log, f.Reported.Pairs = append(log, "unprotect "+r.Unprotect), nil
+					} else if r.Migrate != nil {
+						log = append(log, "migrate "+r.Migrate.Guest+" to "+string(r.Migrate.Host)+" for "+r.Migrate.Kind.String())
+					}
+				}
+				return nil
 			}
-			f.status.Pairs[0].DisallowedHosts = nil
-			got := ftctl(t.Context(), r, "switch", "web", "--yes")
+			f.Reported.Pairs[0].DisallowedHosts = []ft.HostID{"host-b"}
+			if got := ftctl(t.Context(), f, "switch", "web", "--yes"); got.code != exit.Refused || len(log) > 0 {
+				t.Errorf("to a host that is not allowed: %+v after %q; want a refusal", got, log)
+			}
+			f.Reported.Pairs[0].DisallowedHosts = nil
+			got := ftctl(t.Context(), f, "switch", "web", "--yes")
 			want := "unprotect web, migrate web to host-b for mirror, protect web"
-			if is := strings.Join(r.log, ", "); is != want || got.code != code {
+			if is := strings.Join(log, ", "); is != want || got.code != code {
 				t.Errorf("%v: %q, exit %d; want %q, %d\n%s%s", phase, is, got.code, want, code, got.stdout, got.stderr)
 			}
-			if last := f.protections[len(f.protections)-1]; last.Separation != ft.LevelPod || last.Kind != ft.MechanismMirror {
+			if last := agenttest.Sent[wire.ProtectRequest](f)[len(agenttest.Sent[wire.ProtectRequest](f))-1]; last.Separation != ft.LevelPod || last.Kind != ft.MechanismMirror {
 				t.Errorf("%v: it is protected as %+v", phase, last)
 			}
 			preferred := map[ft.MovePhase]ft.HostID{ft.MoveDone: "host-b", ft.MoveFailed: "host-a"}[phase]
-			if hosts := f.protections[len(f.protections)-1].Hosts; len(hosts.AllowedHosts()) != 2 || *hosts.Preferred != preferred {
+			if hosts := agenttest.Sent[wire.ProtectRequest](f)[len(agenttest.Sent[wire.ProtectRequest](f))-1].Hosts; len(hosts.AllowedHosts()) != 2 || *hosts.Preferred != preferred {
 				t.Errorf("%v: got %v and %s, want both allowed hosts and %s", phase, hosts.AllowedHosts(), *hosts.Preferred, preferred)
 			}
 		})
@@ -116,7 +103,10 @@ type led struct {
 	switched []string
 }
 
-func (l *led) StartFailover(_ context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+func (l *led) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+	if api.IsDryRun(ctx) {
+		return l.fake.StartFailover(ctx, r)
+	}
 	v := standing(ft.FailoverDone, "")
 	if v.Pair = r.Pair; l.leads[r.Pair] > 0 {
 		l.leads[r.Pair]--
@@ -142,12 +132,12 @@ func TestSwitchOfAnApplicationsLeader(t *testing.T) {
 	} {
 		inTime(t, func(t *testing.T) {
 			s := numbered(2, 2, 0)
-			f := &fake{snapshot: s, status: ft.Status{Settled: true}}
-			f.leave = ft.Plan{ID: "p-away", Moves: []ft.Move{{ID: 1, Pair: "host-1/plain", Domain: "plain", From: "host-1", To: "host-2", Unpaired: true}}}
-			f.view = wire.RunView{Run: ft.Run{Plan: f.leave, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
-			f.follow = streams([]wire.RunView{f.view})
+			f := &fake{Layout: s, Reported: ft.Status{Settled: true}}
+			f.Leaving = ft.Plan{ID: "p-away", Moves: []ft.Move{{ID: 1, Pair: "host-1/plain", Domain: "plain", From: "host-1", To: "host-2", Unpaired: true}}}
+			f.Current = wire.RunView{Run: ft.Run{Plan: f.Leaving, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
+			f.Stream = streams([]wire.RunView{f.Current})
 			for _, name := range []string{"pg-1", "pg-2"} {
-				f.status.Pairs = append(f.status.Pairs, ft.PairStatus{
+				f.Reported.Pairs = append(f.Reported.Pairs, ft.PairStatus{
 					Name: name, Mechanism: ft.MechanismMirror, Primary: &ft.InstanceStatus{Instance: ft.Instance{Host: "host-1"}}, Secondaries: []ft.InstanceStatus{{Instance: ft.Instance{Host: "host-2"}}},
 				})
 			}
@@ -159,7 +149,7 @@ func TestSwitchOfAnApplicationsLeader(t *testing.T) {
 			if tt.code != 0 && (!strings.Contains(got.stderr, "pg-1 of group db stays on host-a for now: it leads") || !strings.Contains(got.stderr, "make another member the leader")) {
 				t.Errorf("%s: %s", tt.name, got.stderr)
 			}
-			if strings.HasPrefix(tt.command, "drain") && len(f.applied) == 0 {
+			if strings.HasPrefix(tt.command, "drain") && len(agenttest.Sent[agenttest.Applied](f)) == 0 {
 				t.Errorf("%s: the other guests have not left\n%s%s", tt.name, got.stdout, got.stderr)
 			}
 		})
@@ -175,20 +165,18 @@ type copying struct {
 
 func (c *copying) running() bool { return time.Now().Before(c.until) }
 
-func (c *copying) Status(context.Context) (ft.Status, error) {
-	s := c.status
+func (c *copying) showRun(s *ft.Status) {
 	s.Run = &ft.RunSummary{Plan: "p-copy", Outcome: ft.RunDone}
 	if c.running() {
 		s.Run.Outcome = ft.RunRunning
 	}
-	if len(c.failovers) > 0 { // web has left
+	if len(agenttest.Sent[wire.FailoverRequest](c.fake)) > 0 { // web has left
 		s.Pairs = nil
 	}
-	return withGuestList(s), nil
 }
 
 func (c *copying) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
-	if c.running() {
+	if c.running() && !api.IsDryRun(ctx) {
 		return wire.FailoverView{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: c.refusal}
 	}
 	return c.fake.StartFailover(ctx, r)
@@ -200,10 +188,11 @@ func TestSwitchWaitsForThePlan(t *testing.T) {
 		for _, command := range []string{"switch web --yes", "drain host-1 --primaries --yes"} {
 			inTime(t, func(t *testing.T) {
 				half := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
-				f := &fake{snapshot: numbered(2, 2, 0), standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
-				f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-1"), Secondaries: []ft.InstanceStatus{*half("host-2")}}}
+				f := &fake{Layout: numbered(2, 2, 0), FailoverViews: []wire.FailoverView{standing(ft.FailoverDone, "")}}
+				f.Reported.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-1"), Secondaries: []ft.InstanceStatus{*half("host-2")}}}
 				c := &copying{f, refusal, time.Now().Add(3 * time.Hour)}
-				f.follow = func(_ context.Context, each func(wire.RunView) error) error {
+				f.OnStatus = c.showRun
+				f.Stream = func(_ context.Context, each func(wire.RunView) error) error {
 					time.Sleep(time.Until(c.until))
 					return each(wire.RunView{Run: ft.Run{Plan: ft.Plan{ID: "p-copy"}, Outcome: ft.RunDone}})
 				}
@@ -228,8 +217,8 @@ func TestAFailedSwitchSaysThatTheGuestIsUnprotected(t *testing.T) {
 		ft.ProtectionSeeding:     "web is unprotected now, until its replica is in sync",
 	} {
 		inTime(t, func(t *testing.T) {
-			c := &fake{status: ft.Status{Pairs: []ft.PairStatus{lineOf("web", "web")}}}
-			c.standing = append(slices.Repeat([]wire.FailoverView{failed(ft.ProtectionProtected)}, 6), failed(then))
+			c := &fake{Reported: ft.Status{Pairs: []ft.PairStatus{lineOf("web", "web")}}}
+			c.FailoverViews = append(slices.Repeat([]wire.FailoverView{failed(ft.ProtectionProtected)}, 6), failed(then))
 			got := ftctl(t.Context(), c, "switch", "web", "--yes")
 			if got.code != exit.Failed || !strings.Contains(got.stderr, "web stays on host-a: no memory") || !strings.Contains(got.stderr, want) {
 				t.Errorf("%v: %+v, want %q", then, got, want)
@@ -239,8 +228,8 @@ func TestAFailedSwitchSaysThatTheGuestIsUnprotected(t *testing.T) {
 }
 
 func TestTheDryRunOfASwitchRefusesAPausedGuest(t *testing.T) {
-	c := &fake{status: ft.Status{Pairs: []ft.PairStatus{lineOf("web", "web")}}}
-	c.standing = []wire.FailoverView{{Record: ft.FailoverRecord{LastKnown: ft.LastKnownGuest{Host: "host-a", Stopped: ft.StopPaused}}}}
+	c := &fake{Reported: ft.Status{Pairs: []ft.PairStatus{lineOf("web", "web")}}}
+	c.FailoverViews = []wire.FailoverView{{Record: ft.FailoverRecord{LastKnown: ft.LastKnownGuest{Host: "host-a", Stopped: ft.StopPaused}}}}
 	got := ftctl(t.Context(), c, "switch", "web", "--dry-run")
 	if got.code != exit.Refused || !strings.Contains(got.stderr, "web is paused on host-a") || strings.Contains(got.stdout+got.stderr, "moves") {
 		t.Errorf("%+v", got)

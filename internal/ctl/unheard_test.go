@@ -14,7 +14,7 @@ func TestNoOtherNameIsSuggestedForAGuestThatASilentHostMayHave(t *testing.T) {
 	s := ft.Status{Version: 1, Level: ft.LevelRack}
 	summary.Fill(&s, []ft.GuestStatus{{Name: "web-a", Host: "host-a", State: ft.ServiceRunning}}, []ft.UnheardHost{{Host: "host-e", Guests: 1, State: ft.ServiceDown}})
 	for _, line := range []string{"status web-e", "start web-e"} {
-		got := ftctl(t.Context(), &fake{status: s}, strings.Fields(line)...).stderr
+		got := ftctl(t.Context(), &fake{Reported: s}, strings.Fields(line)...).stderr
 		if !strings.Contains(got, "has had no report from host-e") || strings.Contains(got, "web-a") {
 			t.Errorf("%s: %s", line, got)
 		}
@@ -29,7 +29,7 @@ func TestASwitchingGuestIsNotSaidToLackAReplica(t *testing.T) {
 		g.SwitchingTo, g.Wanted, g.Replicas = to, 2, []ft.ReplicaStatus{{Host: "host-b", InSync: true}}
 		s.Pairs = []ft.PairStatus{{Name: "web", Status: ft.PairCompliant}}
 		summary.Fill(&s, []ft.GuestStatus{g}, nil)
-		if got := ftctl(t.Context(), &fake{status: s}, "check"); got.code != want {
+		if got := ftctl(t.Context(), &fake{Reported: s}, "check"); got.code != want {
 			t.Errorf("%q: exit code %d, want %d:\n%s", to, got.code, want, got.stdout)
 		}
 	}

@@ -29,10 +29,10 @@ func TestUnprotectAll(t *testing.T) {
 	cluster := func() *ending {
 		e := &ending{fake: &fake{}}
 		for _, h := range []ft.HostID{"h1", "h2"} {
-			e.status.Hosts = append(e.status.Hosts, ft.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: "r" + string(h[1:])}}})
+			e.Reported.Hosts = append(e.Reported.Hosts, ft.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: "r" + string(h[1:])}}})
 		}
 		half := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
-		e.status.Pairs = []ft.PairStatus{
+		e.Reported.Pairs = []ft.PairStatus{
 			{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("h1"), Secondaries: []ft.InstanceStatus{*half("h2")}},
 			{Name: "db", Mechanism: ft.MechanismReplicated, Primary: half("h1"), Secondaries: []ft.InstanceStatus{*half("h2")}},
 			{Name: "app", Mechanism: ft.MechanismCOLO, Primary: half("h2"), Secondaries: []ft.InstanceStatus{*half("h1")}},
@@ -51,10 +51,10 @@ func TestUnprotectAll(t *testing.T) {
 		{name: "an unknown host", args: "h3 --yes", code: 2, says: "h3"},
 		{name: "dry run", args: "--dry-run", says: "dry run: nothing was changed\n"},
 		{name: "nobody says yes", code: 2, says: "nothing was changed"},
-		{name: "a pause", args: "--yes", change: func(e *ending) { e.status.Controls = &ft.Controls{Pause: &ft.Pause{}} }, ended: []string{"app", "web"}, says: "2 of 2 guests"},
+		{name: "a pause", args: "--yes", change: func(e *ending) { e.Reported.Controls = &ft.Controls{Pause: &ft.Pause{}} }, ended: []string{"app", "web"}, says: "2 of 2 guests"},
 		{name: "one fails", args: "--yes", change: func(e *ending) { e.fail = "app" }, code: 1, ended: []string{"web"}, says: "app is still protected: it is being switched over\nweb is an ordinary guest again (2 of 2)\n1 of 2 guests no longer protected\n"},
 		{name: "as JSON", args: "--yes -o json", ended: []string{"app", "web"}, says: `"pairs": []`},
-		{name: "nothing to do", args: "--yes", change: func(e *ending) { e.status.Pairs = nil }, says: "nothing to do: no guest is protected\n"},
+		{name: "nothing to do", args: "--yes", change: func(e *ending) { e.Reported.Pairs = nil }, says: "nothing to do: no guest is protected\n"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestUnprotectAll(t *testing.T) {
 				if got.code != tt.code || !strings.Contains(got.stdout+got.stderr, tt.says) {
 					t.Errorf("%+v, want exit %d and %q", got, tt.code, tt.says)
 				}
-				if diff := cmp.Diff(e.ended, tt.ended); diff != "" {
+				if diff := cmp.Diff(endedPairs(e.fake), tt.ended); diff != "" {
 					t.Errorf("ended (-got +want):\n%s", diff)
 				}
 			})

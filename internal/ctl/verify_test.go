@@ -10,18 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
-
-func (f *fake) Verify(context.Context, wire.VerifyRequest) (ft.Verification, error) {
-	return ft.Verification{}, f.err
-}
-
-func (f *fake) StartTestBoot(context.Context, wire.TestBootRequest) (wire.TestBoot, error) {
-	return wire.TestBoot{}, f.err
-}
 
 // proving has the mirrored guests web and db, which share a host, and mail, which shares none. A verification takes a minute.
 type proving struct {
@@ -38,7 +31,7 @@ func newProving() *proving {
 		on := func(h ft.HostID) *ft.InstanceStatus {
 			return &ft.InstanceStatus{Instance: ft.Instance{Domain: string(g[0]), Host: h}}
 		}
-		c.status.Pairs = append(c.status.Pairs, ft.PairStatus{
+		c.Reported.Pairs = append(c.Reported.Pairs, ft.PairStatus{
 			Name: string(g[0]), Mechanism: ft.MechanismMirror, Primary: on(g[1]), Secondaries: []ft.InstanceStatus{*on(g[2])}, Protection: &ft.PairProtection{State: ft.ProtectionProtected},
 		})
 	}
@@ -51,7 +44,7 @@ func (c *proving) Verify(_ context.Context, r wire.VerifyRequest) (ft.Verificati
 }
 
 func (c *proving) Status(context.Context) (ft.Status, error) {
-	for _, p := range c.status.Pairs {
+	for _, p := range c.Reported.Pairs {
 		began, is := c.begun[p.Name]
 		if !is {
 			continue
@@ -66,7 +59,7 @@ func (c *proving) Status(context.Context) (ft.Status, error) {
 			p.Protection.Verifying, p.Protection.Verified = nil, v
 		}
 	}
-	return withGuestList(c.status), nil
+	return agenttest.WithGuestList(c.Reported), nil
 }
 
 func TestVerify(t *testing.T) {
@@ -117,8 +110,8 @@ func TestATestBootSavesWhatItHasSeen(t *testing.T) {
 					saved = append(saved, string(content))
 				}
 			}
-			if got.code != code || !slices.Equal(saved, []string{"screen", "console"}) || len(c.failovers) > 0 {
-				t.Errorf("%s: %+v, saved %q, failovers %v: want %d, two files and none", result, got, saved, c.failovers, code)
+			if got.code != code || !slices.Equal(saved, []string{"screen", "console"}) || len(agenttest.Sent[wire.FailoverRequest](c.fake)) > 0 {
+				t.Errorf("%s: %+v, saved %q, failovers %v: want %d, two files and none", result, got, saved, agenttest.Sent[wire.FailoverRequest](c.fake), code)
 			}
 		})
 	}
@@ -128,7 +121,7 @@ func TestEveryReplicaIsProved(t *testing.T) {
 	for _, command := range []string{"verify web", "test-boot web"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newProving()
-			c.status.Pairs[2].Secondaries = append(c.status.Pairs[2].Secondaries, ft.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: "e"}})
+			c.Reported.Pairs[2].Secondaries = append(c.Reported.Pairs[2].Secondaries, ft.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: "e"}})
 			c.booted = wire.TestBoot{Pair: "web", Result: wire.TestBootAnswered}
 			got := ftctl(t.Context(), c, strings.Fields(command)...)
 			if got.code != exit.Done || !slices.Equal(c.asked[max(0, len(c.asked)-2):], []ft.HostID{"c", "e"}) { // a dry run may come first

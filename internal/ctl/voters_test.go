@@ -1,28 +1,15 @@
 package ctl
 
 import (
-	"context"
 	"strings"
 	"testing"
 
+	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
-
-// handsOver is a leader that hands over before it is replaced itself.
-type handsOver struct {
-	*fake
-	times int
-}
-
-func (h *handsOver) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error) {
-	if h.times--; h.times >= 0 {
-		return wire.Voters{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "host-a has handed leadership over, so that it can be replaced", NotApplied: true}
-	}
-	return h.fake.ChangeVoters(ctx, c)
-}
 
 // A leader is replaced by one command, like any other voter. Other changes fail at once without a leader.
 func TestReplaceTheLeader(t *testing.T) {
@@ -34,7 +21,14 @@ func TestReplaceTheLeader(t *testing.T) {
 		{[]string{"voters", "add", "host-b"}, exit.Unavailable},
 	} {
 		inTime(t, func(t *testing.T) {
-			if got := ftctl(t.Context(), &handsOver{new(fake), 3}, tt.args...); got.code != tt.code {
+			f := &fake{}
+			f.Before = agenttest.On(func(wire.VotersChange) error {
+				if len(agenttest.Sent[wire.VotersChange](f)) > 3 {
+					return nil
+				}
+				return &ft.Fault{Code: ft.FaultUnavailable, Text: "host-a has handed leadership over, so that it can be replaced", NotApplied: true}
+			})
+			if got := ftctl(t.Context(), f, tt.args...); got.code != tt.code {
 				t.Errorf("%v: %+v, want exit %d", tt.args, got, tt.code)
 			}
 		})
@@ -44,8 +38,8 @@ func TestReplaceTheLeader(t *testing.T) {
 func TestTheStatusNamesDeadVoters(t *testing.T) {
 	s := numbered(3, 3, 0)
 	s.Hosts[2].State = ft.StateDead
-	c := &fake{status: fdmatrix.Status(s), snapshot: s}
-	c.status.Failover = &ft.FailoverTerms{Voters: []ft.HostID{"host-1", "host-2", "host-3"}}
+	c := &fake{Reported: fdmatrix.Status(s), Layout: s}
+	c.Reported.Failover = &ft.FailoverTerms{Voters: []ft.HostID{"host-1", "host-2", "host-3"}}
 	const want = "VOTERS  2 of 3 are up, and a failover needs 2; dead: host-3"
 	if got := ftctl(t.Context(), c, "status"); !strings.Contains(got.stdout, want) {
 		t.Errorf("got %+v, want %q", got, want)

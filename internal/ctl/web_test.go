@@ -11,11 +11,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
-	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/webui/webuitest"
 )
-
-func (f *fake) OwnRole(context.Context) (wire.Access, error) { return wire.AccessNone, f.err }
 
 func TestWebSaysWhyItCannotStart(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
@@ -35,7 +32,7 @@ func TestWebSaysWhyItCannotStart(t *testing.T) {
 		{line: "web --from-dump now.json", want: "needs a cluster", code: exit.Usage},
 		{line: "web", err: &ft.Fault{Code: ft.FaultUnavailable, Text: "no agent"}, want: "no agent", code: exit.Unavailable},
 	} {
-		if got := ftctl(t.Context(), &fake{err: test.err}, strings.Fields(test.line)...); got.code != test.code || !strings.Contains(got.stderr, test.want) {
+		if got := ftctl(t.Context(), &fake{Err: test.err}, strings.Fields(test.line)...); got.code != test.code || !strings.Contains(got.stderr, test.want) {
 			t.Errorf("%s: %+v", test.line, got)
 		}
 	}

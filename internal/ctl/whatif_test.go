@@ -28,7 +28,7 @@ func TestParseSize(t *testing.T) {
 
 // --host is the address of an agent or, if it is a size, a new host.
 func TestWhatIfTakesASizeAsANewHost(t *testing.T) {
-	c := &fake{snapshot: numbered(3, 3, 2)}
+	c := &fake{Layout: numbered(3, 3, 2)}
 	if got := ftctl(t.Context(), c, "whatif", "--host", "2x64cpu,512GiB@rack=r9"); got.code != 0 || !strings.Contains(got.stdout, "THEN 5 hosts") {
 		t.Errorf("exit %d\n%s%s", got.code, got.stdout, got.stderr)
 	}

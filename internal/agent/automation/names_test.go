@@ -7,16 +7,11 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/disk"
 	"ftagent/internal/operation/engine"
 	"ftagent/internal/operation/power"
 )
-
-func (f *fakeLeader) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
-	return f.FailoverStatus(ctx, r.Pair)
-}
 
 func hostB(state ft.HostState, problem string) []ft.HostStatus {
 	return []ft.HostStatus{{Host: ft.Host{Name: "host-b", State: state}, Detail: problem}}
@@ -32,7 +27,7 @@ func TestARequestIsRefusedIfTheHostHasAnotherNameForItsGuest(t *testing.T) {
 		disk.DiscardOf(ft.StaleCopy{Name: "web", UUID: "u-1", Host: "host-b"}),
 	} {
 		withFakeLeader(t, func(ctx context.Context, t *testing.T, f *fakeLeader, s *Service) {
-			f.status.Hosts = hostB(ft.StateAlive, "")
+			f.Reported.Hosts = hostB(ft.StateAlive, "")
 			s.Operations.ReadGuest = func(context.Context, ft.HostID, string) (ft.Guest, error) { return ft.Guest{Name: "shop"}, nil }
 			if _, _, err := s.Operations.Admit(api.DryRun(ctx), engine.Request{Goal: goal}); ft.CauseOf(err) != ft.CauseChanged {
 				t.Errorf("%v: got %v, want a refusal because web was renamed", goal, err)
@@ -44,7 +39,7 @@ func TestARequestIsRefusedIfTheHostHasAnotherNameForItsGuest(t *testing.T) {
 func TestAFailoverDoesNotWaitForAHostThatCannotAnswer(t *testing.T) {
 	for _, hosts := range [][]ft.HostStatus{hostB(ft.StateDead, ""), hostB(ft.StateSuspect, ""), hostB(ft.StateAlive, "libvirt does not answer")} {
 		withFakeLeader(t, func(ctx context.Context, t *testing.T, f *fakeLeader, s *Service) {
-			f.status.Hosts = hosts
+			f.Reported.Hosts = hosts
 			s.Operations.ReadGuest = func(ctx context.Context, _ ft.HostID, _ string) (ft.Guest, error) {
 				<-ctx.Done()
 				return ft.Guest{}, ctx.Err()

@@ -22,8 +22,7 @@ const (
 
 // Leader is a small cluster in virtual time, on which the real engine runs operations. A request that it does not implement panics.
 //
-// A test that scripts the answers embeds a Leader as Fake, overrides Status and the requests that it needs, and calls NewEngine.
-// The zero value is ready for that.
+// The zero value only stores tasks. agenttest.Agent embeds it as Fake, answers the requests itself, and calls NewEngine.
 type Leader struct {
 	operation.Cluster
 	// Mutex guards all fields. The methods that implement no interface expect it to be held.

@@ -64,9 +64,7 @@ func (s *serving) start() {
 // ChangeLeader replaces the engine with one in a new term, which knows only what the tasks have stored.
 func (s *serving) ChangeLeader() {
 	s.stop()
-	s.leader.Lock()
-	s.leader.term++
-	s.leader.Unlock()
+	s.leader.NextTerm()
 	s.start()
 	synctest.Wait()
 }

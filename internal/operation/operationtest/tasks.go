@@ -19,6 +19,13 @@ func (l *Leader) Term() ft.Term {
 	return l.term
 }
 
+// NextTerm ends the leader's term, and begins the next one. Call it without the lock.
+func (l *Leader) NextTerm() {
+	l.Lock()
+	defer l.Unlock()
+	l.term++
+}
+
 // Tasks implements engine.Leader.
 func (l *Leader) Tasks() ([]ledger.Task, error) {
 	l.Lock()

@@ -1,4 +1,4 @@
-package main
+package agenttest
 
 import (
 	"context"
@@ -8,25 +8,24 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// Checkups returns a round through the hosts of the snapshot. Everything is fine except for what sick says.
-func (a *agent) Checkups(ctx context.Context) (wire.Round, error) {
-	status, err := a.Status(ctx)
-	if err != nil {
-		return wire.Round{}, err
-	}
+// Checkups implements api.Local. Everything is fine, except for what Sickness says.
+func (a *Agent) Checkups(context.Context) (wire.Round, error) {
+	a.Lock()
+	defer a.Unlock()
+	status := a.status()
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	r := wire.Round{Version: 1, By: "host-a", At: at, Status: &status}
-	if a.noLeader {
+	if a.IsLeaderless() {
 		r.Status, r.StatusError = nil, "no leader is known"
 	}
 	var all []ft.HostID
-	for _, h := range a.snapshot.Hosts {
+	for _, h := range a.Layout.Hosts {
 		all = append(all, h.Name)
 	}
-	for _, h := range a.snapshot.Hosts {
+	for _, h := range a.Layout.Hosts {
 		c := &wire.Checkup{
 			Host: h.Name, Version: "1.0.0", Driver: "rpc", Hypervisor: "libvirt 9.0.0, QEMU 7.2.22", Labels: h.Labels, Level: status.Level,
-			Voters: []ft.HostID{"host-a", "host-c", "host-e"}, Sees: all, TLS: true, Settings: "5f00",
+			Voters: a.VoterHosts, Sees: all, TLS: true, Settings: "5f00",
 			Files: []wire.FileFact{
 				{Kind: "cert", Path: "/etc/ftagent/host.pem", NotAfter: at.AddDate(1, 0, 0)},
 				{Kind: "gossip", Path: "/etc/ftagent/gossip.key", Mode: 0o640},
@@ -40,11 +39,11 @@ func (a *agent) Checkups(ctx context.Context) (wire.Round, error) {
 		}
 		r.Hosts = append(r.Hosts, wire.RoundAnswer{Host: h.Name, State: h.State, Checkup: c, Clock: new(time.Millisecond), Within: time.Millisecond})
 	}
-	if a.sick != "" {
+	if a.Sickness != "" {
 		r.Hosts[1].Checkup.Files[0].NotAfter = at.AddDate(0, 0, 12)
 		r.Hosts[2].Checkup.Hook.Missing = true
 	}
-	if a.sick == "error" {
+	if a.Sickness == "error" {
 		r.Hosts[0].Checkup.Probes[1].Memory.Error = "no answer in time"
 	}
 	return r, nil

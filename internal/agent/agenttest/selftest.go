@@ -1,4 +1,4 @@
-package main
+package agenttest
 
 import (
 	"context"
@@ -9,9 +9,11 @@ import (
 
 // No guest can start on these hosts, and host-f has no pool. The lab has the rounds that get further.
 
-func (a *agent) SelftestStatus(ctx context.Context) (ft.Status, error) { return a.Status(ctx) }
+// SelftestStatus implements api.Selftest.
+func (a *Agent) SelftestStatus(ctx context.Context) (ft.Status, error) { return a.Status(ctx) }
 
-func (a *agent) SelftestHost(_ context.Context, host ft.HostID) (wire.SelftestHost, error) {
+// SelftestHost implements api.Selftest.
+func (a *Agent) SelftestHost(_ context.Context, host ft.HostID) (wire.SelftestHost, error) {
 	h := wire.SelftestHost{Hardware: wire.SelftestHardware{
 		Agent: "0.1.0", Hypervisor: "libvirt 9.0.0, QEMU 7.2.22", Kernel: "6.1.0-40-amd64", CPU: "AMD EPYC-Milan", Threads: 64, MemoryMiB: 262144,
 		Accelerator: "kvm", Security: []string{"apparmor", "dac"},
@@ -22,13 +24,16 @@ func (a *agent) SelftestHost(_ context.Context, host ft.HostID) (wire.SelftestHo
 	return h, nil
 }
 
-func (a *agent) ChangeSelftest(_ context.Context, o wire.SelftestOrder) error {
+// ChangeSelftest implements api.Selftest.
+func (a *Agent) ChangeSelftest(_ context.Context, o wire.SelftestOrder) error {
 	if o.Do == wire.SelftestCreate {
 		return &ft.Fault{Code: ft.FaultFailed, Text: "Could not access KVM kernel module"}
 	}
 	return nil
 }
 
-func (a *agent) CommandSelftest(context.Context, wire.SelftestOrder) error { return nil }
+// CommandSelftest implements api.Selftest.
+func (a *Agent) CommandSelftest(context.Context, wire.SelftestOrder) error { return nil }
 
-func (a *agent) ForgetSelftests(context.Context) error { return nil }
+// ForgetSelftests implements api.Selftest.
+func (a *Agent) ForgetSelftests(context.Context) error { return nil }

@@ -1,4 +1,4 @@
-package main
+package agenttest
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// The scripts' agent has a file that sets failover.mode, and no cluster settings.
+// The agent has a file that sets failover.mode, and no cluster settings.
 
 func settingsOfAgent(values ft.ClusterSettings) []wire.Setting {
 	file, err := config.Parse("ftagent.toml", []byte("failover.mode = \"auto\"\n"))
@@ -18,11 +18,13 @@ func settingsOfAgent(values ft.ClusterSettings) []wire.Setting {
 	return file.Describe(ft.SettingsState{Values: values})
 }
 
-func (a *agent) Config(context.Context) (wire.Config, error) {
+// Config implements api.Operator.
+func (a *Agent) Config(context.Context) (wire.Config, error) {
 	return wire.Config{Version: 1, Leader: "host-a", Settings: settingsOfAgent(nil)}, nil
 }
 
-func (a *agent) ChangeConfig(_ context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error) {
+// ChangeConfig implements api.Operator.
+func (a *Agent) ChangeConfig(_ context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error) {
 	values := ft.ClusterSettings{}
 	for key, typed := range r.Set {
 		value, err := config.ClusterValue(key, typed)
@@ -42,4 +44,15 @@ func (a *agent) ChangeConfig(_ context.Context, r wire.ConfigRequest) (wire.Conf
 		}
 	}
 	return response, nil
+}
+
+// Configuration implements api.Operator.
+func (a *Agent) Configuration(context.Context) (wire.Configuration, error) { return a.Configured, nil }
+
+// ChangeRules implements api.Operator.
+func (*Agent) ChangeRules(_ context.Context, r wire.RuleRequest) (wire.RuleChanged, error) {
+	if r.Set != nil {
+		return wire.RuleChanged{Changed: true, Rule: *r.Set}, nil
+	}
+	return wire.RuleChanged{Changed: true, Rule: ft.StandingRule{Pattern: r.Remove}}, nil
 }
