@@ -71,7 +71,7 @@ type Agent struct {
 	FenceViews    []wire.FenceView    // Each request takes one, and the last one is repeated.
 	Failbacks     wire.FailbackPlan
 	Configured    wire.Configuration
-	Hardware      wire.GuestHardware // If it is zero, the agent is too old to know the request.
+	Hardware      wire.GuestHardware // If it is zero, the agent has no route for the request.
 	PreviewNotes  []string
 
 	// These hooks may be nil. They are called with the lock held.
