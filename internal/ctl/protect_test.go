@@ -204,12 +204,12 @@ type outdatedAtFirst struct {
 }
 
 func (c outdatedAtFirst) Status(context.Context) (ft.Status, error) {
-	s := c.status
+	s := c.Reported
 	if !c.hasAnswered.Swap(true) {
 		s.Pairs = []ft.PairStatus{s.Pairs[0]}
 		s.Pairs[0].Secondaries, s.Pairs[0].Protection = s.Pairs[0].Secondaries[:1], &ft.PairProtection{}
 	}
-	return withGuestList(s), nil
+	return agenttest.WithGuestList(s), nil
 }
 
 func TestProtectNamesTheDeletionsThatItsCheckHasFound(t *testing.T) {
@@ -217,8 +217,8 @@ func TestProtectNamesTheDeletionsThatItsCheckHasFound(t *testing.T) {
 		return ft.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: host}}
 	}
 	c := protects()
-	c.protecting.Kind, c.protecting.Secondary = ft.MechanismMirror, &ft.Instance{Host: "host-b"}
-	c.status.Pairs = []ft.PairStatus{{
+	c.Protecting.Kind, c.Protecting.Secondary = ft.MechanismMirror, &ft.Instance{Host: "host-b"}
+	c.Reported.Pairs = []ft.PairStatus{{
 		Name: "web", Mechanism: ft.MechanismMirror, Protection: &ft.PairProtection{Wanted: 2},
 		Primary: new(on("host-a")), Secondaries: []ft.InstanceStatus{on("host-b"), on("host-c")},
 	}}
