@@ -57,8 +57,9 @@ func (g *Many) Plan(ctx context.Context, l Leader, s *operation.State) (e operat
 		e.Finish = g.finish
 		return e, nil
 	}
+	pairs := replicas.PairsIn(&s.Status)
 	for _, guest := range g.Guests {
-		e.Add(replicas.Step([]*replicas.Guest{{Ref: guest, Spec: ft.ReplicaSpec{Count: g.Replicas}}}, nil))
+		e.Add(replicas.Step([]*replicas.Guest{{Ref: guest, Spec: ft.ReplicaSpec{Count: g.Replicas}}}, pairs.Of, nil))
 	}
 	if s.Phase == operation.Previewing {
 		g.preview(ctx, l, s, &e)
@@ -132,8 +133,8 @@ func (g *Many) begin(s *operation.State) {
 	for i := range g.Result.Guests {
 		result := &g.Result.Guests[i]
 		result.State = wire.EligibilitySkipped
-		guest := g.work.Add(s, g.Guests[i], ft.ReplicaSpec{Count: g.Replicas, Host: result.To})
-		guest.Request, guest.IsNew = g.Requests[i], guest.IsNew && !result.Paired
+		guest := g.work.Add(s, &replicas.Guest{Ref: g.Guests[i], Request: g.Requests[i], Spec: ft.ReplicaSpec{Count: g.Replicas, Host: result.To}})
+		guest.IsNew = guest.IsNew && !result.Paired
 		g.guestOf[result] = guest
 	}
 }
@@ -146,7 +147,7 @@ func (g *Many) batchStep(ctx context.Context, l Leader, s *operation.State, batc
 		update(s, g.guestOf[result], result)
 	}
 	replicas.Requested(ctx, l, s, guests...)
-	step := replicas.Step(guests, func(ctx context.Context, r *operation.Run) error {
+	step := replicas.Step(guests, replicas.PairsIn(&s.Status).Of, func(ctx context.Context, r *operation.Run) error {
 		w, err := replicas.Arrange(ctx, l, r, replicas.Batch{Guests: guests, WaitsIfRefused: true})
 		err = cmp.Or(err, w.ErrorIfCancelled("run ftctl protect --all to protect the remaining guests"))
 		for i, result := range batch {
@@ -182,15 +183,15 @@ func recordOutcome(r *operation.Run, w *replicas.Watch, guest *replicas.Guest, r
 		return
 	case guest.Err != nil:
 		result.Why, result.Remedy = reasonOf(guest.Err)
-	case w.IsMet(guest):
+	case guest.IsMet():
 		guest.HasEnded = true
-		result.State, result.To = wire.EligibilityProtected, cmp.Or(cmp.Or(w.Hosts(guest)...), result.To)
+		result.State, result.To = wire.EligibilityProtected, cmp.Or(guest.FirstHost(), result.To)
 		r.Record(guest.Ref, guest.Ref.Name+" "+notes.ProtectedText(r.Status, guest.Spec.Pair))
 		return
 	case r.Cancel != nil, batchErr != nil && guest.Progress.Open():
 		return
 	default:
-		result.Why, result.Remedy = w.WhyUnmet(guest)
+		result.Why, result.Remedy = guest.WhyUnmet()
 	}
 	guest.HasEnded, result.State = true, wire.EligibilityFailed
 	r.RecordFailure(guest.Ref, fmt.Errorf("%s was not protected: %s", guest.Ref.Name, result.Why))
