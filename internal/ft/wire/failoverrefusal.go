@@ -63,7 +63,8 @@ func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 		return refused(v.UnsafeReason, "--force does not help here")
 	// The primary is still serving (PrimaryIsServing), and an operator has suspended its mirroring, as is done for a libvirt backup.
 	case v.UnsafeReason != "" && v.PrimaryIsServing && v.Protection.Suspended != nil:
-		return refused(v.UnsafeReason, fmt.Sprintf("when its backup has finished and it is protected again, move it with ftctl switch %s", text.Shell(guest)))
+		resume := fmt.Sprintf("when its backup has finished, run ftctl suspend-mirror %s --end", text.Shell(guest))
+		return refused(v.UnsafeReason, fmt.Sprintf("%s; once it is protected again, move it with ftctl switch %s", resume, text.Shell(guest)))
 	// The primary is still serving, so its host is alive too.
 	case v.UnsafeReason != "" && v.PrimaryIsServing:
 		return refused(v.UnsafeReason, fmt.Sprintf("ftctl switch %s moves a guest whose host is alive; if the host has just failed, try again in a few seconds", text.Shell(guest)))
