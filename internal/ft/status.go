@@ -136,12 +136,13 @@ func (s *Status) DeadVoters() (dead []HostID) {
 	return dead
 }
 
-// HostsByName returns the hosts by name. It includes a forgotten voter as a dead host, even if the status does not list it.
+// HostsByName returns the hosts by name. It includes a voter that the status does not list as a dead host, if that voter is
+// forgotten or the leader has had time to discover it. Gossip does not tell an agent of a host that died before the agent started.
 func (s *Status) HostsByName() map[HostID]*HostStatus {
 	all := make(map[HostID]*HostStatus, len(s.Hosts))
-	if s.Failover != nil && s.Controls != nil {
+	if s.Failover != nil {
 		for _, h := range s.Failover.Voters {
-			if s.Controls.Forgot(h) {
+			if s.Settled || s.Controls != nil && s.Controls.Forgot(h) {
 				all[h] = &HostStatus{Host: Host{Name: h, State: StateDead}}
 			}
 		}
