@@ -90,9 +90,7 @@ func (c *statusBuilder) locate() {
 		if len(pair.Secondaries) == 0 {
 			guest.Name = cmp.Or(pair.Defined, guest.Name)
 		}
-		if guest.Host != "" && c.hosts[guest.Host] == nil { // the host was forgotten, or is unknown to this leader
-			c.hosts[guest.Host] = &ft.HostStatus{Host: ft.Host{Name: guest.Host, State: ft.StateDead}}
-		}
+		c.countAsDeadIfUnlisted(guest.Host)
 	}
 	guest.Autostart = bootsWithHost(c.domain)
 	if isMirroredOrCOLO(c.domain.guest) {

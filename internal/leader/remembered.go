@@ -62,7 +62,18 @@ func (d *decision) rememberedHost(uuid string) ft.HostID {
 	return old.Host
 }
 
+// countAsDeadIfUnlisted makes stateOf report a guest's host as dead if the status does not list it. Such a host was forgotten, died
+// before the leader's agent started, or has been dead for longer than gossip remembers.
+func (b *publisher) countAsDeadIfUnlisted(host ft.HostID) {
+	if host != "" && b.hosts[host] == nil {
+		b.hosts[host] = &ft.HostStatus{Host: ft.Host{Name: host, State: ft.StateDead}}
+	}
+}
+
 func (b *publisher) rememberedStatus(old *uptime.Guest) ft.GuestStatus {
+	if b.decision.view.Unsettled == "" { // Until then, a leader that has just started may still discover the host.
+		b.countAsDeadIfUnlisted(old.Host)
+	}
 	guest := ft.GuestStatus{Name: old.Name, UUID: old.ID, Host: old.Host, Protection: ft.ProtectionLevelNone}
 	if old.Group != "" {
 		guest.Kind = kindGroup
