@@ -63,15 +63,11 @@ func withNewImages(doc, restored string) (string, error) {
 	return def.Doc(), err
 }
 
-// TryDefinition returns the error with which Define would refuse a definition.
+// TryDefinition returns the error with which Define would refuse a definition. Like the real client, which tries it under a
+// temporary name, it does not notice that another guest has the name.
 func (l libvirt) TryDefinition(_ context.Context, doc string) error {
-	def, err := readDefinition(doc)
-	if err != nil {
-		return err
-	}
-	l.of.c.world.Lock()
-	defer l.of.c.world.Unlock()
-	return l.CheckName(def.UUID, def.Name)
+	_, err := readDefinition(doc)
+	return err
 }
 
 // Define also accepts the XML of a restore. If a restore has filled the guest's first image, the guest gets that content.
