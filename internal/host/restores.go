@@ -97,6 +97,13 @@ func (h *Host) RestoreGuest(ctx context.Context, peer ft.HostID, o wire.RestoreO
 	if o.Do != wire.RestoreClose && !h.o.Archives.HookGuards(ctx) {
 		return h.noHookToRestore()
 	}
+	// The name is checked again before the finish, because the transfer can take hours.
+	needsName := o.New && (o.Do == wire.RestorePrepare || o.Do == wire.RestoreFinish)
+	if needsName && h.secondaries != nil {
+		if err := h.secondaries.FreeName(ctx, o.Guest, o.UUID); err != nil {
+			return err
+		}
+	}
 	return h.restorer.Submit(ctx, o.RestoreRequest)
 }
 

@@ -52,19 +52,22 @@ func (s copySurvey) checkSilentHosts(r wire.RestoreRequest) error {
 }
 
 // checkNameIsFree refuses a restore whose guest would have the name of another guest. A replica or stale copy of another guest
-// conflicts only if it is on the restore's own host.
-func (d *decision) checkNameIsFree(r wire.RestoreRequest) error {
+// conflicts only if it is on the restore's own host, and that host cannot rename it.
+func (d *decision) checkNameIsFree(r wire.RestoreRequest) (err error) {
 	for s := range allDomains(d.view) {
 		if s.guest.Name != r.Guest || s.guest.UUID == r.UUID {
 			continue
 		}
 		isGone := s.host.State == ft.StateDead && d.isKnownOff(s.host.Host)
 		isOldCopy := isCopy(s.guest) && (s.guest.IsReplica() || s.staleIn(d.ownerships().guestOf(s)))
-		if s.host.Host == r.Host || !isGone && !isOldCopy {
+		switch {
+		case !isGone && !isOldCopy:
 			return nameClashError(r.Guest, s)
+		case s.host.Host == r.Host && !yieldsName(d.view, s.guest): // Its removal is advised only if no guest has the name.
+			err = copyInTheWayError(r, *s.guest, "has a copy of another guest with that name")
 		}
 	}
-	return nil
+	return err
 }
 
 // isMissingOnPrimaryHost reports whether the guest's primary host is reporting and does not have the guest, for example after
@@ -80,10 +83,15 @@ func checkHostIsFree(host *ft.HostView, r wire.RestoreRequest) error {
 	if old == nil || r.Do == wire.RestorePrepare && (reportedInstance{host, old}).holdsNoData() {
 		return nil
 	}
+	return copyInTheWayError(r, *old, "still has an old copy of it that may hold data")
+}
+
+// copyInTheWayError returns the refusal of a restore whose host has a copy with the guest's name or UUID.
+func copyInTheWayError(r wire.RestoreRequest, old ft.Guest, why string) error {
 	return &ft.Fault{
 		Code: ft.FaultRefused, NotApplied: true,
-		Text: fmt.Sprintf("%s cannot be restored on %s, which still has an old copy of it that may hold data", r.Guest, r.Host),
-		Hint: fmt.Sprintf("to remove its definition and keep its images, run on %s: %s", r.Host, undefineCommand(*old)),
+		Text: fmt.Sprintf("%s cannot be restored on %s, which %s", r.Guest, r.Host, why),
+		Hint: fmt.Sprintf("to remove its definition and keep its images, run on %s: %s", r.Host, undefineCommand(old)),
 	}
 }
 

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -87,6 +88,33 @@ func TestWhenALostGuestMayBeRestored(t *testing.T) {
 			err := w.checkRestore(request)
 			if (err == nil) != (tt.refusal == "") || err != nil && !strings.Contains(err.Error(), tt.refusal) {
 				t.Errorf("got %v, want the refusal %q", err, tt.refusal)
+			}
+		})
+	}
+}
+
+func TestARestoreBesideTheReplicaOfADeletedNamesake(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		change func(*world)
+		hint   string
+	}{
+		{name: "its host renames it", change: func(*world) {}},
+		{name: "it has snapshots", hint: "run on host-b: virsh destroy web; virsh undefine web", change: func(w *world) {
+			w.replica(func(g *ft.Guest) { g.LibvirtSnapshots = &ft.LibvirtSnapshots{} })
+		}},
+		{name: "a third guest has the name", change: (*world).buildsAnotherWeb, hint: "use --as"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := mirrorWorld(t, FailoverOff)
+			w.deletesWeb()
+			tt.change(w)
+			request := restoreOn("host-b")
+			request.UUID = uuidOf("lost")
+			err := w.checkRestore(request)
+			fault := new(ft.Fault)
+			if errors.As(err, &fault) != (tt.hint != "") || !strings.Contains(fault.Hint, tt.hint) {
+				t.Errorf("got %v with the hint %q, want the hint %q", err, fault.Hint, tt.hint)
 			}
 		})
 	}

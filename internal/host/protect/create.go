@@ -45,7 +45,7 @@ func (h *Secondaries) Build(ctx context.Context, request wire.CreateSecondary) (
 			return endpoint, err
 		}
 		if c.Found != FindSame {
-			if err := h.freeName(ctx, def.Guest()); err != nil {
+			if err := h.FreeName(ctx, def.Guest().Name, def.Guest().UUID); err != nil {
 				return endpoint, err
 			}
 		}

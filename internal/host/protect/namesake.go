@@ -7,17 +7,18 @@ import (
 )
 
 // libvirt allows only one domain of each name on a host, and a secondary has the name of its guest. A copy of a deleted guest must
-// not keep a new guest of the same name from being protected, so it is renamed. It keeps its data, and can still be failed over.
+// not keep a new guest of the same name from being protected or restored, so it is renamed. It keeps its data, and can still be failed over.
 
-// freeName makes sure that no other domain on this host has the name of a guest that is to get a new secondary.
-func (h *Secondaries) freeName(ctx context.Context, guest ft.GuestSpec) error {
+// FreeName makes sure that no other domain on this host has the name of a guest that is to get a new secondary here, or to be
+// restored here.
+func (h *Secondaries) FreeName(ctx context.Context, name, uuid string) error {
 	for _, other := range h.Workers.Newest().Guests {
-		if other.Name != guest.Name || other.UUID == guest.UUID {
+		if other.Name != name || other.UUID == uuid {
 			continue
 		}
 		return h.Locked(ctx, other.UUID, func(ctx context.Context) error {
 			g, st, exists, err := h.Inspect(ctx, other.UUID) // The list may be older than a rename or a failover.
-			if err != nil || !exists || g.Name != guest.Name {
+			if err != nil || !exists || g.Name != name {
 				return err
 			}
 			return h.renameDeleted(ctx, g, st)

@@ -72,8 +72,8 @@ func (one Restoration) original(s ft.Status) ft.GuestStatus {
 }
 
 // hostsToAvoid returns, for each attempt to place a new guest, the hosts to exclude. The first attempt excludes every host with
-// an old copy or another domain of that name. The second allows hosts whose old copy has no data, and the third those that only
-// may have such a domain. The last allows all hosts, and the leader's refusal then explains how to remove the conflicting domain.
+// an old copy or another domain of that name. The second allows hosts whose old copy has no data, and the third those with a
+// replica of a deleted namesake, which they rename. The last allows all hosts, and the leader's refusal then explains how to remove the conflicting domain.
 func (one Restoration) hostsToAvoid(s ft.Status) [][]ft.HostID {
 	lost := cmp.Or(one.Lost, &ft.LostGuest{})
 	occupied := slices.Clone(lost.Kept)
@@ -82,19 +82,21 @@ func (one Restoration) hostsToAvoid(s ft.Status) [][]ft.HostID {
 			occupied = append(occupied, staleCopy.Host)
 		}
 	}
-	var doubtful []ft.HostID // A deleted namesake is listed under its new name, even if only some of its replicas were renamed.
+	var mustRename []ft.HostID
 	for _, deleted := range s.Deleted {
-		switch deleted.Name {
-		case one.Request.Guest:
+		// A deleted namesake is listed under its new name, even if only some of its replicas were renamed.
+		isNamesake := deleted.Name == one.Request.Guest || deleted.Name == ft.NameWhenDeleted(one.Request.Guest, deleted.UUID)
+		switch {
+		case deleted.UUID == one.Request.UUID:
 			occupied = append(occupied, deleted.Replicas...)
-		case ft.NameWhenDeleted(one.Request.Guest, deleted.UUID):
-			doubtful = append(doubtful, deleted.Replicas...)
+		case isNamesake:
+			mustRename = append(mustRename, deleted.Replicas...)
 		}
 	}
 	if one.Deleted != nil {
 		occupied = append(occupied, one.Deleted.Replicas...)
 	}
-	return [][]ft.HostID{slices.Concat(occupied, doubtful, lost.Empty), slices.Concat(occupied, doubtful), occupied, nil}
+	return [][]ft.HostID{slices.Concat(occupied, mustRename, lost.Empty), slices.Concat(occupied, mustRename), occupied, nil}
 }
 
 // place returns the best host for a new guest, other than the avoided ones. It prefers a host for which a replica can also be
