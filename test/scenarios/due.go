@@ -22,6 +22,9 @@ func (p *player) mustWork(args Step) bool {
 	if !s.Settled || status.Host != g.primaryHost || status.Kind != "" && status.Kind != ft.MechanismMirror.String() {
 		return false
 	}
+	if status.Name != g.name && time.Since(p.actedAt) < reportedWithin { // The host may not have reported a rename yet.
+		return false
+	}
 	if mayFailBack(s, status) || slices.ContainsFunc(s.Restores, ft.RestoreProgress.AwaitsMembers) {
 		return false
 	}
