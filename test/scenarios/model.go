@@ -29,6 +29,8 @@ type guest struct {
 	replicas desiredState[int]
 	exempt   desiredState[bool] // whether the guest is exempt from standing rules
 	hosts    hostsModel
+	// cancelledProtects has the IDs of the cancelled protect operations that replicas already accounts for.
+	cancelledProtects []string
 
 	// flushed maps the file name of each of the guest's images to the last version that the guest has flushed.
 	flushed map[string]uint64
@@ -183,8 +185,13 @@ func (g *guest) ended(c *command) {
 }
 
 // acceptPartialProtection follows the cancellation of a protect operation, which keeps the replicas that it has already made.
-func (g *guest) acceptPartialProtection() {
-	for n := slices.Min(g.replicas) + 1; n < slices.Max(g.replicas); n++ {
+// The operation's command may not have exited yet, so g.replicas may lack the requested number. Only the first call for an ID counts.
+func (g *guest) acceptPartialProtection(id string, requested int) {
+	if slices.Contains(g.cancelledProtects, id) {
+		return
+	}
+	g.cancelledProtects = append(g.cancelledProtects, id)
+	for n := slices.Min(g.replicas) + 1; n < max(requested, slices.Max(g.replicas)); n++ {
 		g.replicas.request(false, n)
 	}
 }

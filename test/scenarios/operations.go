@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -26,6 +27,8 @@ var (
 	startEvent = regexp.MustCompile(`^the request to .* has begun as operation (\S+)$`)
 	// stepEvent matches the events of the steps that have no outcome.
 	stepEvent = regexp.MustCompile(`^(drain |\S+ is (started|asked to|switched off|being restored))`)
+	// replicaCount matches the number of replicas in the text of a protect operation.
+	replicaCount = regexp.MustCompile(`with (\d) replicas`)
 	// moves lists the actions that ftctl cancel ends if it is given no ID.
 	moves = []string{"drain", "failback", "rebalance", "switchover"}
 )
@@ -94,6 +97,7 @@ func (p *player) checkCancelled(c *command) {
 		deadline = sentAt.Add(cancelledWithin)
 	}
 	all, _ := p.operations()
+	p.followCancelledProtects(all)
 	for _, o := range all {
 		// The leader may accept an operation a moment after its start time.
 		if !c.cancels(o) || o.Started.After(sentAt.Add(-submittedWithin/4)) {
@@ -105,9 +109,24 @@ func (p *player) checkCancelled(c *command) {
 		if _, isKnown := p.cancelledAt[o.ID]; !isKnown {
 			p.cancelledAt[o.ID] = deadline
 		}
+	}
+}
+
+// followCancelledProtects updates the model for the protect operations that were cancelled. It goes by their states, because a
+// cancellation can take effect even if its command has failed.
+func (p *player) followCancelledProtects(all []wire.OperationStatus) {
+	for _, o := range all {
+		isCancelled := o.State == wire.OperationCancelling || o.Error != nil && o.Error.Cause == ft.CauseCancelled
+		if o.Action != "protect" || !isCancelled {
+			continue
+		}
+		requested := 0
+		if match := replicaCount.FindStringSubmatch(o.Text); match != nil {
+			requested, _ = strconv.Atoi(match[1]) // The pattern matches only a digit.
+		}
 		for _, g := range p.living() {
-			if o.Action == "protect" && slices.Contains(strings.Fields(o.Text), g.name) {
-				g.acceptPartialProtection()
+			if slices.Contains(strings.Fields(o.Text), g.name) {
+				g.acceptPartialProtection(o.ID, requested)
 			}
 		}
 	}
@@ -117,6 +136,7 @@ func (p *player) checkCancelled(c *command) {
 func (p *player) awaitOperations() {
 	p.fail(p.within(endsWithin, func() error {
 		all, _ := p.operations()
+		p.followCancelledProtects(all)
 		if i := slices.IndexFunc(all, isRunning); i >= 0 {
 			return found(Ends, "operation %s (%s) is still %s: %s", all[i].ID, all[i].Text, all[i].State, all[i].Progress)
 		}
