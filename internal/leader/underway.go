@@ -3,9 +3,11 @@ package leader
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -113,5 +115,22 @@ func (c *statusBuilder) awaitsSwitchover(m ft.Move, run ft.MoveRun) bool {
 		return false
 	}
 	f := c.assessment.record.Failover
-	return f == nil || f.At.Before(run.Ended)
+	return (f == nil || f.At.Before(run.Ended)) && !c.wasCancelled(m, run)
+}
+
+// wasCancelled reports whether an operator has cancelled a move's plan, or the operation for which it was made. Ctrl-C does not count,
+// because the operator is then told to continue the move.
+func (c *statusBuilder) wasCancelled(m ft.Move, run ft.MoveRun) bool {
+	l := c.assessment.state.Ledger
+	if l.Run.Cancelled(m.ID) {
+		return true
+	}
+	return slices.ContainsFunc(l.Tasks, func(t ledger.Task) bool {
+		if t.Cancel == nil || !t.Cancel.StopsWork {
+			return false
+		}
+		mayBeOfGuest := t.Pair == m.Pair || t.Pair == "" // A task for several guests names none of them after its end.
+		hadEnded := !t.Running() && !t.Ended.After(run.Started)
+		return mayBeOfGuest && !hadEnded && !t.At.After(run.Started)
+	})
 }
