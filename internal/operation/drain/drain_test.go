@@ -1,6 +1,7 @@
 package drain_test
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/drain"
@@ -106,4 +108,32 @@ func TestADryRunFailsForAGuestThatWouldStay(t *testing.T) {
 			t.Errorf("%s after %v", operation.JSON(result), d.Changes)
 		}
 	})
+}
+
+// changing is a leader that refuses some plans, because the cluster has changed since they were made.
+type changing struct {
+	*operationtest.Drains
+	stalePlans int
+}
+
+func (l *changing) Apply(ctx context.Context, id string, r wire.ApplyRequest) error {
+	if l.stalePlans == 0 {
+		return l.Drains.Apply(ctx, id, r)
+	}
+	l.stalePlans--
+	return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseStalePlan, Text: "the plan is stale"}
+}
+
+func TestADrainReplacesAStalePlanTwice(t *testing.T) {
+	for stalePlans, isPostponed := range map[int]bool{2: false, 3: true} {
+		synctest.Test(t, func(t *testing.T) {
+			d, goal, _ := drainOfB(t, false)
+			r := operation.Local(d.Status, operation.Running, ft.AuditInfo{}, operation.Discard)
+			err := r.Complete(t.Context(), goals.Planner(goal, &changing{d, stalePlans}))
+			time.Sleep(time.Minute)
+			if exit.Is(err, exit.Refused) != isPostponed || slices.Contains(d.Guest("mail").Replicas, "host-b") != isPostponed {
+				t.Errorf("with %d stale plans: got %v after %v", stalePlans, err, d.Changes)
+			}
+		})
+	}
 }

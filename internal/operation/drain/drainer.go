@@ -14,9 +14,6 @@ import (
 	"ftagent/internal/operation/plans"
 )
 
-// DeletesReplicas is the harm of a drain. A replica moves by creating a new one and deleting the old one.
-const DeletesReplicas = "delete the old images of the replicas that it moves"
-
 // Drainer plans the steps of one drain. Each stage reads from the cluster what is left for it, so a new Drainer continues the work of
 // an earlier one. A step that fails ends the drain, but not the operation: Finish returns its error.
 type Drainer struct {
@@ -39,7 +36,6 @@ type Drainer struct {
 	confirmed         *ft.Plan // confirmed is the plan to execute first, or nil.
 
 	stagesDone    int
-	moves         []move.Move
 	isStuck       map[string]bool // isStuck has the pairs for which no host seems to have enough memory.
 	staying       []string        // staying names the stuck guests whose switchovers have failed.
 	shownProblems []ft.Problem    // shownProblems are the unsolved problems of the last plan that was shown.
@@ -51,9 +47,11 @@ type Drainer struct {
 // Steps returns the remaining steps.
 func (d *Drainer) Steps(ctx context.Context, l Leader, s *operation.State) []operation.Step {
 	if d.err != nil { // A guest on shared storage may still have to be protected again.
-		return d.Mover.Steps(ctx, l, s, nil)
+		return move.ProtectAgain(l, s)
 	}
-	steps := d.switchovers(ctx, l, s)
+	d.followMoves(s.Status)
+	d.Mover.OnFailure = d.noteFailure
+	steps := d.Mover.Steps(ctx, l, s)
 	for _, stage := range d.stages(l)[d.stagesDone:] {
 		do := stage.Do
 		stage.Do = func(ctx context.Context, r *operation.Run) error {
@@ -84,13 +82,13 @@ func (d *Drainer) stages(l Leader) (stages []operation.Step) {
 		add("the closing of", d.close)
 	}
 	if d.Primaries {
-		add("the move of the replicas that hold guests on", d.moveBlockingReplicas, DeletesReplicas)
+		add("the move of the replicas that hold guests on", d.moveBlockingReplicas, move.DeletesReplicas)
 		add("the choice of hosts for the running guests of", d.aimRunning)
 		add("the resync of the running guests of", d.settle)
 		add("the migration of the unprotected guests of", d.migrate)
 		add("the choice of hosts for the stopped guests of", d.aimOff)
 	}
-	add("the move of the replicas off", d.moveReplicas, DeletesReplicas)
+	add("the move of the replicas off", d.moveReplicas, move.DeletesReplicas)
 	return stages
 }
 

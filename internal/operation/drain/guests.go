@@ -90,7 +90,7 @@ func (d *Drainer) aimRunning(ctx context.Context, l Leader, r *operation.Run) er
 		return err
 	}
 	model := forecast.SwitchoversOff(snapshot, d.Hosts, firstReplicas(pairs))
-	var copied, switched, stuck []move.Move
+	var copied, switched, stuck []*move.Move
 	d.isStuck = map[string]bool{}
 	for _, p := range pairs {
 		switch m := moveOf(r.Status, p, model.Destinations[p.Name]); {
@@ -103,69 +103,50 @@ func (d *Drainer) aimRunning(ctx context.Context, l Leader, r *operation.Run) er
 			switched = append(switched, m)
 		}
 	}
-	d.moves = slices.Concat(copied, switched, stuck)
+	d.Mover.Moves = slices.Concat(copied, switched, stuck)
 	return nil
 }
 
 func (d *Drainer) aimOff(_ context.Context, _ Leader, r *operation.Run) error {
 	for _, p := range slices.DeleteFunc(d.leavers(r.Status).off, d.needsOtherReplica) {
-		isAimed := slices.ContainsFunc(d.moves, func(m move.Move) bool { return m.Pair == p.Name })
+		isAimed := slices.ContainsFunc(d.Mover.Moves, func(m *move.Move) bool { return m.Pair == p.Name })
 		if !isAimed {
-			d.moves = append(d.moves, moveOf(r.Status, p, forecast.Destination{}))
+			d.Mover.Moves = append(d.Mover.Moves, moveOf(r.Status, p, forecast.Destination{}))
 		}
 	}
 	return nil
 }
 
 // moveOf returns the move of a guest to a destination, or else to its first secondary.
-func moveOf(s ft.Status, p ft.PairStatus, to forecast.Destination) move.Move {
+func moveOf(s ft.Status, p ft.PairStatus, to forecast.Destination) *move.Move {
 	route := planner.Route{Pair: p.Name, Guest: p.Called(), From: p.MovablePrimary().Host, To: cmp.Or(to.To, operation.FirstReplica(p)), Leaves: to.Replaces}
-	return move.Move{Guest: operation.Guest{UUID: operation.GuestOf(s, p.Name).UUID, Name: p.Called(), Pair: p.Name}, Route: route}
+	return &move.Move{Guest: operation.Guest{UUID: operation.GuestOf(s, p.Name).UUID, Name: p.Called(), Pair: p.Name}, Route: route}
 }
 
-// switchovers returns the remaining steps of the guests whose destinations have been chosen.
-func (d *Drainer) switchovers(ctx context.Context, l Leader, s *operation.State) []operation.Step {
-	pairs := s.Status.PairsByName()
-	for i := range d.moves {
-		if p := pairs[d.moves[i].Pair]; p != nil {
-			d.follow(&d.moves[i], s.Status, *p)
-		}
-	}
-	steps := d.Mover.Steps(ctx, l, s, d.moves)
-	for i, step := range steps {
-		if len(step.Guests) == 0 {
-			continue
-		}
-		steps[i] = move.CoveredBy(DeletesReplicas, step)
-		steps[i].OnFailure = func(r *operation.Run, err error) error {
-			d.noteFailure(r, step.Guests[0], step.OnFailure(r, err))
-			return nil
-		}
-	}
-	return steps
-}
-
-// follow changes the destination of a move if the leader has meanwhile moved the guest or its replica. Any other host will do for a drain.
-func (d *Drainer) follow(m *move.Move, s ft.Status, p ft.PairStatus) {
-	switch at := p.MovablePrimary(); {
-	case at == nil:
-	case !operation.IsOn(at, d.Hosts):
-		m.To = at.Host
-	case m.Leaves == "" && len(p.Secondaries) > 0 && !slices.Contains(p.SecondaryHosts(), m.To):
-		if p = operation.WithBestDestination(s, p, d.Hosts...); !d.needsOtherReplica(p) {
-			m.To = operation.FirstReplica(p)
+// followMoves changes the destination of a move if the leader has meanwhile moved the guest or its replica. Any other host will do for a drain.
+func (d *Drainer) followMoves(s ft.Status) {
+	pairs := s.PairsByName()
+	for _, m := range d.Mover.Moves {
+		switch p := pairs[m.Pair]; {
+		case p == nil || p.MovablePrimary() == nil:
+		case !operation.IsOn(p.MovablePrimary(), d.Hosts):
+			m.To = p.MovablePrimary().Host
+		case m.Leaves == "" && len(p.Secondaries) > 0 && !slices.Contains(p.SecondaryHosts(), m.To):
+			if best := operation.WithBestDestination(s, *p, d.Hosts...); !d.needsOtherReplica(best) {
+				m.To = operation.FirstReplica(best)
+			}
 		}
 	}
 }
 
 // noteFailure ends the drain after a failed switchover, unless the guest was not expected to move or is shut off. The drain then moves
 // the others, and names the guest at the end.
-func (d *Drainer) noteFailure(r *operation.Run, g operation.Guest, err error) {
-	switch p := operation.PairOf(r.Status, g.Pair); {
-	case d.isStuck[g.Pair]:
-		d.staying = append(d.staying, g.Name)
+func (d *Drainer) noteFailure(r *operation.Run, m *move.Move, err error) {
+	switch p := operation.PairOf(r.Status, m.Pair); {
+	case d.isStuck[m.Pair]:
+		d.staying = append(d.staying, m.Guest.Name)
 	case p != nil && p.Off != nil:
-		r.Say("%s cannot be moved: %v", g.Name, err)
+		r.Say("%s cannot be moved: %v", m.Guest.Name, err)
 	default:
 		d.err = err
 	}
@@ -173,7 +154,7 @@ func (d *Drainer) noteFailure(r *operation.Run, g operation.Guest, err error) {
 
 // settle waits until the leader knows the replicas that the switchovers have left on the hosts, so that its next plan moves them.
 func (d *Drainer) settle(ctx context.Context, l Leader, r *operation.Run) error {
-	_ = d.Mover.Finish(ctx, l, r, d.moves) // A veto does not keep the others from leaving. Finish reports it.
+	_ = d.Mover.Finish(ctx, l, r) // A veto does not keep the others from leaving. Finish reports it.
 	return nil
 }
 

@@ -147,15 +147,10 @@ func (d *Drainer) nextPlan(ctx context.Context, l Leader, r *operation.Run, snap
 		return plan, nil
 	}
 	plans.Announce(ctx, l, r.Status, r.Log, shown)
-	return plan, errorIfPaused(r.Status, plan)
-}
-
-// errorIfPaused returns an error if a plan has moves, and an operator has paused moves.
-func errorIfPaused(s ft.Status, plan ft.Plan) error {
 	if len(plan.Moves) == 0 {
-		return nil
+		return plan, nil
 	}
-	return operation.ErrorIfPaused(operation.PauseOf(s))
+	return plan, operation.ErrorIfPaused(operation.PauseOf(r.Status))
 }
 
 // isDelay reports whether the leader could make the moves later, although it has refused a plan with this error.
@@ -186,13 +181,10 @@ func (d *Drainer) afterRefusal(ctx context.Context, l Leader, r *operation.Run, 
 	return &postponedError{refusal, err}
 }
 
-// exitError lets an error type embed an *exit.Error without hiding its method Error.
-type exitError = *exit.Error
-
 // postponedError is the error of a drain that has closed its hosts, but whose plan the leader has refused for now.
 type postponedError struct {
-	exitError
+	error
 	leaderErr error
 }
 
-func (p *postponedError) Unwrap() []error { return []error{p.exitError, p.leaderErr} }
+func (p *postponedError) Unwrap() []error { return []error{p.error, p.leaderErr} }

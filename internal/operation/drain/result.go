@@ -23,7 +23,7 @@ const reportTimeout = 3 * time.Second
 
 // Finish records where the switched guests are. It returns an error if a step has failed, or if a guest that has a replica stays.
 func (d *Drainer) Finish(ctx context.Context, l Leader, r *operation.Run) error {
-	veto := d.Mover.Finish(ctx, l, r, d.moves)
+	veto := d.Mover.Finish(ctx, l, r)
 	var noMemory error
 	if len(d.staying) > 0 {
 		message := fmt.Sprintf("there is not enough memory to move %s off %s", phrase.SomeOf(d.staying), d.Target)
@@ -41,9 +41,9 @@ func (d *Drainer) Finish(ctx context.Context, l Leader, r *operation.Run) error 
 }
 
 // NoPlaceError is the error for replicas that stay, because no other host can take them.
-type NoPlaceError struct{ exitError }
+type NoPlaceError struct{ error }
 
-func (n *NoPlaceError) Unwrap() error { return n.exitError }
+func (n *NoPlaceError) Unwrap() error { return n.error }
 
 // checkRemaining returns an error if a plan leaves replicas or group members on the hosts. s is the cluster before the plan.
 func (d *Drainer) checkRemaining(plan ft.Plan, s ft.Snapshot) error {

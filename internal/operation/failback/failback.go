@@ -161,9 +161,18 @@ func (g *Guests) incomplete() int { return len(g.Result.Staying) - len(g.Shown.S
 
 // finish records where the guests are that have no result yet, and returns an error if any guest stays away.
 func (g *Guests) finish(ctx context.Context, l Leader, r *operation.Run) error {
-	_ = g.Mover.Finish(ctx, l, r, g.shared) // The result has the errors.
+	_ = g.Mover.Finish(ctx, l, r) // The result has the errors.
+	for _, shared := range g.Mover.Moves {
+		if shared.IsOver() && !g.hasEnded[shared.Pair] {
+			g.addReturned(g.shownFor(shared))
+		}
+	}
 	for _, m := range g.unended() {
-		move.RecordPlace(ctx, l, r, g.guestOf(m))
+		if guest := g.guestOf(m); r.Holds(guest) {
+			move.RecordPlace(ctx, l, r, guest)
+		} else {
+			g.addFailed(r, m, "a newer request has changed it")
+		}
 	}
 	for _, m := range g.Result.Moves {
 		if guest := g.guestOf(m); r.Result(guest) == nil {

@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/failback"
+	"ftagent/internal/operation/goals"
 	"ftagent/internal/operation/operationtest"
 )
 
@@ -60,4 +62,42 @@ func TestAFailbackToAnotherHostMustBeConfirmedAgain(t *testing.T) {
 			t.Errorf("got %v, want it refused as changed", err)
 		}
 	})
+}
+
+// sharedDB is a leader that leaves the failback of db to the operation, as it does for a guest on shared storage.
+type sharedDB struct {
+	*operationtest.Drains
+	afterRequest func()
+}
+
+func (l sharedDB) Failback(ctx context.Context, r wire.FailbackRequest) (wire.FailbackPlan, error) {
+	r.Pairs = []string{"web"}
+	plan, err := l.Drains.Failback(ctx, r)
+	plan.Moves = append(plan.Moves, wire.FailbackMove{Pair: "db", Guest: "db", From: "host-c", To: "host-b", Shared: true})
+	l.afterRequest()
+	return plan, err
+}
+
+func TestTheResultHasAGuestOnSharedStorage(t *testing.T) {
+	for isTaken, want := range map[bool]string{
+		false: "db is running on host-b, after 4s",
+		true:  "the failback of db to host-b was not completed; a newer request has changed it",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d, goal := awayFromB()
+			db := d.Guest("db").Ref()
+			r := operation.Local(d.Status, operation.Running, ft.AuditInfo{}, operation.Discard)
+			l := sharedDB{d, func() {
+				if isTaken {
+					_ = r.Release(t.Context(), db) // A local run stores nothing, and cannot fail.
+				}
+			}}
+			err := r.Complete(t.Context(), goals.Planner(goal, l))
+			time.Sleep(time.Minute)
+			result := goal.Result
+			if (err != nil) != isTaken || r.Result(db).Text != want || (len(result.Staying) == 1) != isTaken || len(result.Moves)+len(result.Staying) != 2 {
+				t.Errorf("got %v, %+v and %s, want %q", err, r.Result(db), operation.JSON(result), want)
+			}
+		})
+	}
 }

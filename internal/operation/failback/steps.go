@@ -21,12 +21,15 @@ type progress struct {
 	hasEnded     map[string]bool // hasEnded has the pairs that are in the result. It is nil until the run begins.
 	hasRequested bool
 	open         []wire.FailbackMove // open has the failbacks that the leader is executing.
-	shared       []move.Move
+	shownDetails map[string]string   // shownDetails has the last progress that was shown, by pair.
 }
 
 // begin prepares a run. After a change of leader, it finds the guests that have returned, and the failbacks that are under way.
 func (g *Guests) begin(ctx context.Context, l Leader, s *operation.State) {
-	g.hasEnded = map[string]bool{}
+	g.hasEnded, g.shownDetails = map[string]bool{}, map[string]string{}
+	g.Mover.OnFailure = func(r *operation.Run, failed *move.Move, err error) {
+		g.addFailed(r, g.shownFor(failed), text.Unchained(err.Error()))
+	}
 	g.Result = wire.FailbackPlan{Version: g.Shown.Version, Moves: []wire.FailbackMove{}, Staying: append([]wire.FailbackStays{}, g.Shown.Staying...)}
 	if !s.IsResumed {
 		return
@@ -46,40 +49,31 @@ func (g *Guests) unended() []wire.FailbackMove {
 	return slices.DeleteFunc(slices.Clone(g.Shown.Moves), func(m wire.FailbackMove) bool { return g.hasEnded[m.Pair] })
 }
 
+func (g *Guests) shownFor(shared *move.Move) wire.FailbackMove {
+	return g.Shown.Moves[slices.IndexFunc(g.Shown.Moves, func(m wire.FailbackMove) bool { return m.Pair == shared.Pair })]
+}
+
+// steps returns the remaining steps. The mover gets the guests on shared storage from the response to the request.
 func (g *Guests) steps(ctx context.Context, l Leader, s *operation.State) []operation.Step {
-	steps := g.Mover.Steps(ctx, l, s, nil) // A guest on shared storage may have to be protected again.
+	steps := g.Mover.Steps(ctx, l, s)
 	if len(g.open) > 0 {
 		steps = append(steps, operation.Step{Name: "the failbacks that have begun", Kind: operation.UnderWay, Do: func(ctx context.Context, r *operation.Run) error {
 			return g.watch(ctx, l, r)
 		}})
 	}
-	switch moves := g.unended(); {
-	case !g.hasRequested && len(moves) > 0:
-		return append(steps, g.request(l, moves))
-	case len(steps) > 0:
-		return steps
-	}
-	steps = g.Mover.Steps(ctx, l, s, g.shared)
-	for _, m := range g.unended() {
-		hasSteps := false
-		for i, step := range steps {
-			if slices.Contains(step.Guests, g.guestOf(m)) {
-				hasSteps = true
-				steps[i].OnFailure = func(r *operation.Run, err error) error {
-					g.addFailed(r, m, text.Unchained(step.OnFailure(r, err).Error()))
-					return nil
-				}
-			}
-		}
-		if !hasSteps && s.Holds(g.guestOf(m)) {
-			g.addReturned(m)
-		}
+	if held := g.held(s); !g.hasRequested && len(held) > 0 {
+		steps = append(steps, g.request(l, s, held))
 	}
 	return steps
 }
 
+// held returns the unended failbacks whose guests the operation still claims.
+func (g *Guests) held(s *operation.State) []wire.FailbackMove {
+	return slices.DeleteFunc(g.unended(), func(m wire.FailbackMove) bool { return !s.Holds(g.guestOf(m)) })
+}
+
 // request returns the step that requests some failbacks, and watches those that the leader executes.
-func (g *Guests) request(l Leader, moves []wire.FailbackMove) operation.Step {
+func (g *Guests) request(l Leader, s *operation.State, moves []wire.FailbackMove) operation.Step {
 	var step operation.Step
 	var destinations []string
 	for _, m := range moves {
@@ -89,19 +83,19 @@ func (g *Guests) request(l Leader, moves []wire.FailbackMove) operation.Step {
 			step.Harms = append(step.Harms, fmt.Sprintf("overwrite the old copy of %s on %s", m.Guest, m.To))
 		}
 		if m.Leaves != "" && !m.Shared {
-			step.Harms = append(step.Harms, move.DeletesReplica(m.Guest, m.Leaves))
+			step.Harms = append(step.Harms, move.DeletesReplica(s, m.Guest, m.Leaves))
 		}
 	}
 	step.Name = "the failback of " + phrase.SomeOf(destinations)
 	step.Do = func(ctx context.Context, r *operation.Run) error {
-		held := slices.DeleteFunc(slices.Clone(moves), func(m wire.FailbackMove) bool { return !r.Holds(g.guestOf(m)) })
+		held := g.held(&r.State) // A newer request may have taken a guest since the plan.
 		request := g.requestFor(held)
 		request.By, request.Reason = r.By, r.Reason
 		plan, err := l.Failback(ctx, request)
 		if err != nil {
 			return operation.AgainIf(operation.IsUnsettled, err, operation.SettleTimeout)
 		}
-		g.take(r, moves, plan)
+		g.take(r, held, plan)
 		return g.watch(ctx, l, r)
 	}
 	return step
@@ -114,15 +108,13 @@ func (g *Guests) take(r *operation.Run, requested []wire.FailbackMove, response 
 		i := slices.IndexFunc(response.Moves, func(o wire.FailbackMove) bool { return o.Pair == m.Pair })
 		j := slices.IndexFunc(response.Staying, func(o wire.FailbackStays) bool { return o.Pair == m.Pair })
 		switch guest := g.guestOf(m); {
-		case !r.Holds(guest):
-			g.addFailed(r, m, "a newer request has changed it")
 		case j >= 0:
 			r.Warn("%s", StaysText(response.Staying[j]))
 			g.addStaying(r, response.Staying[j], guest, StaysText(response.Staying[j]))
 		case i < 0:
 			g.addReturned(m)
 		case response.Moves[i].Shared:
-			g.shared = append(g.shared, move.Move{Guest: guest, Route: routesOf(response.Moves[i : i+1])[0]})
+			g.Mover.Moves = append(g.Mover.Moves, &move.Move{Guest: guest, Route: routesOf(response.Moves[i : i+1])[0]})
 		default:
 			g.open = append(g.open, response.Moves[i])
 		}
@@ -132,12 +124,11 @@ func (g *Guests) take(r *operation.Run, requested []wire.FailbackMove, response 
 // watch shows the progress of the open failbacks until all have ended.
 func (g *Guests) watch(ctx context.Context, l Leader, r *operation.Run) error {
 	r.IfInterrupted("interrupted: the failback continues", "ftctl failback shows its progress again, and ftctl cancel stops it")
-	shown := map[string]string{}
 	_, err := r.AwaitWork(ctx, operation.NoLimit, func() bool {
 		g.open = slices.DeleteFunc(g.open, func(m wire.FailbackMove) bool {
 			guest := operation.GuestOf(r.Status, m.Pair)
-			if detail := guest.FailbackDetail; guest.Failback.Open() && detail != "" && detail != shown[m.Pair] {
-				shown[m.Pair] = detail
+			if detail := guest.FailbackDetail; guest.Failback.Open() && detail != "" && detail != g.shownDetails[m.Pair] {
+				g.shownDetails[m.Pair] = detail
 				r.Note(m.Guest, detail)
 			}
 			isUnknown := guest.Pair == "" && !r.Status.Settled

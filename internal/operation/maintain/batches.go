@@ -94,8 +94,12 @@ func leavesEnoughVoters(s *ft.Status, batch []ft.HostID, newest ft.HostID) bool 
 	if s.Failover == nil || !slices.Contains(s.Failover.Voters, newest) {
 		return true
 	}
-	away := slices.DeleteFunc(slices.Clone(s.Failover.Voters), func(v ft.HostID) bool { return !slices.Contains(batch, v) })
-	return 2*len(away) < len(s.Failover.Voters)
+	return 2*len(votersOutside(s, batch)) > len(s.Failover.Voters)
+}
+
+// votersOutside returns the voters that are not among the hosts. The status must have its Failover.
+func votersOutside(s *ft.Status, hosts []ft.HostID) []ft.HostID {
+	return slices.DeleteFunc(slices.Clone(s.Failover.Voters), func(v ft.HostID) bool { return slices.Contains(hosts, v) })
 }
 
 // leavesEnoughMembers reports whether enough members of each group keep running while the hosts are down.

@@ -111,7 +111,7 @@ func (t *turn) endDrain(ctx context.Context, d *drain.Drainer) error {
 	case err == nil:
 		t.Log("%s is empty, after %v", d.Target, Since(t.began))
 	case hasNoPlace: // If a rack has only one host, there is often no other place for its replicas.
-		t.staying = append(t.staying, noPlace.Text)
+		t.staying = append(t.staying, noPlace.Error())
 		t.Log("%s has replicas that no other host can take: their guests run without these replicas during its maintenance", d.Target)
 	// --restart-guests covers only guests that cannot move, and not those that a temporary error, snapshots or a pause hold back.
 	case HasNoLeader(err):

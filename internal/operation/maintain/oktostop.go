@@ -253,7 +253,7 @@ func SoleRemainingVoter(s *ft.Status, hosts []ft.HostID) ft.HostID {
 	if s.Failover == nil || len(s.Failover.Voters) != 2 {
 		return ""
 	}
-	remaining := slices.DeleteFunc(slices.Clone(s.Failover.Voters), func(v ft.HostID) bool { return slices.Contains(hosts, v) })
+	remaining := votersOutside(s, hosts)
 	if len(remaining) != 1 || !slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == remaining[0] && h.State == ft.StateAlive }) {
 		return ""
 	}

@@ -68,10 +68,8 @@ func leavesNoVoterToSpare(s *ft.Status, batch []ft.HostID) bool {
 	if s.Failover == nil || len(s.Failover.Voters) < 3 {
 		return false
 	}
-	all := s.Failover.Voters
-	remaining := len(slices.DeleteFunc(slices.Clone(all), func(v ft.HostID) bool { return slices.Contains(batch, v) }))
-	afterOneMoreFailure := remaining - 1
-	return 2*afterOneMoreFailure <= len(all) // A majority is more than half of all voters.
+	afterOneMoreFailure := len(votersOutside(s, batch)) - 1
+	return 2*afterOneMoreFailure <= len(s.Failover.Voters) // A majority is more than half of all voters.
 }
 
 // simulate plays the phases of each batch with the hosts' current free capacity.

@@ -70,7 +70,7 @@ func (g *Round) AfterCancel(bool) string {
 // Plan is the goal's operation.Planner. It returns the steps up to the end of the current phase.
 func (g *Round) Plan(ctx context.Context, l Leader, s *operation.State) (e operation.Effect, _ error) {
 	g.mover.LeaveSnapshots = g.LeaveSnapshots
-	e.Steps = g.mover.Steps(ctx, l, s, nil) // A guest on shared storage may have to be protected again.
+	e.Steps = g.mover.Steps(ctx, l, s) // A guest on shared storage may have to be protected again.
 	round := RoundIn(s.Status)
 	if round == nil || round.On != g.Owner {
 		return e, ErrTakenOver
@@ -123,10 +123,9 @@ func (g *Round) recordOf(l Leader, r *operation.Run, round *ft.Maintenance) *Rec
 	return &Record{Leader: l, Run: r, State: round, Log: Timed(r.Log, g.zone())}
 }
 
-// stopIfFails makes the failure of a step stop the round, so that an operator can resume it. It also gives the step the round's harm.
+// stopIfFails makes the failure of a step stop the round, so that an operator can resume it.
 func (g *Round) stopIfFails(step *operation.Step) {
 	onFailure := step.OnFailure
-	step.Harms = []string{drain.DeletesReplicas}
 	step.OnFailure = func(r *operation.Run, err error) error {
 		if onFailure != nil {
 			err = onFailure(r, err)

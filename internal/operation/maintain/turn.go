@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
+	"ftagent/internal/operation/move"
 )
 
 // turn is the work on one version of the stored round. Each stage reads from the cluster what is left for it, so after any change to
@@ -88,7 +89,8 @@ func (t *turn) steps(ctx context.Context, l Leader, s *operation.State) (steps [
 			return t.againIfUnavailable(step.Do(ctx, r))
 		}
 	}
-	steps = append(steps, operation.Step{Name: current.name, Kind: current.kind, Do: func(ctx context.Context, r *operation.Run) error {
+	harms := []string{move.DeletesReplicas} // The round is admitted in any phase, and its later phases move replicas.
+	return append(steps, operation.Step{Name: current.name, Kind: current.kind, Harms: harms, Do: func(ctx context.Context, r *operation.Run) error {
 		if t.Record == nil {
 			t.Record = t.goal.recordOf(l, r, t.version)
 		}
@@ -103,7 +105,6 @@ func (t *turn) steps(ctx context.Context, l Leader, s *operation.State) (steps [
 		}
 		return t.againIfUnsettled(err)
 	}})
-	return steps
 }
 
 func (t *turn) againIfUnsettled(err error) error {

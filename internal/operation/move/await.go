@@ -32,56 +32,40 @@ const (
 	jobTimeout = 12 * time.Hour
 )
 
-// AwaitFailover waits until a failover or switchover has ended, and returns an error if it has failed. v is the response to its request,
-// and name is the guest's name. The wait is limited to failoverTimeout, with two exceptions in which the hosts enforce their own time
-// limits: a switchover, and the promotion of a replicated pair.
-func AwaitFailover(ctx context.Context, l Failovers, r *operation.Run, name string, v wire.FailoverView) (wire.FailoverView, error) {
-	var err error
-	progressShownAt := time.Now()
-	hasEnded, waitErr := r.AwaitWork(ctx, waitLimit(v), func() bool {
-		if !isOver(v) {
-			v, err = nextView(ctx, l, name, v)
-		}
-		if p := v.Protection; p != nil && p.Switchover != nil && time.Since(progressShownAt) >= progressInterval {
-			r.Say("%s: %v", name, p.Switchover)
-			progressShownAt = time.Now()
-		}
-		return err != nil || isOver(v)
-	})
-	if hasEnded || waitErr != nil {
-		return v, cmp.Or(waitErr, err, errorOf(name, FailedIn(v)))
-	}
-	return v, notOverInTime(name, v)
-}
-
-// Begun is a failover whose request the leader has accepted.
+// Begun is a failover or a switchover whose request the leader has accepted.
 type Begun struct {
 	Name string            // Name is the guest's name.
 	View wire.FailoverView // View is the response to the request.
-	// End gets what AwaitFailover would return.
+	// End gets the last view, and an error if the failover has failed or has not ended in time.
 	End func(wire.FailoverView, error)
 }
 
-// AwaitFailovers is AwaitFailover for failovers that run side by side, and whose time limits therefore begin together. It ends them
-// in their order. After an error, some have not been ended.
+// AwaitFailovers waits until some failovers that run side by side have ended, and ends them in their order. After an error, some have
+// not been ended. The wait is limited to failoverTimeout, with two exceptions in which the hosts enforce their own time limits: a
+// switchover, and the promotion of a replicated pair.
 func AwaitFailovers(ctx context.Context, l Failovers, r *operation.Run, all []Begun) error {
-	began, limit := time.Now(), failoverTimeout
-	for _, f := range all {
-		limit = max(limit, waitLimit(f.View))
-	}
-	_, err := r.AwaitWork(ctx, limit, func() bool {
+	began, progressShownAt := time.Now(), time.Now()
+	_, err := r.AwaitWork(ctx, operation.NoLimit, func() bool {
 		for len(all) > 0 && all[0].hasEnded(ctx, l, time.Since(began)) {
 			all = all[1:]
 		}
-		return len(all) == 0
+		if len(all) == 0 {
+			return true
+		}
+		if p := all[0].View.Protection; p != nil && p.Switchover != nil && time.Since(progressShownAt) >= progressInterval {
+			r.Say("%s: %v", all[0].Name, p.Switchover)
+			progressShownAt = time.Now()
+		}
+		return false
 	})
-	if err != nil {
-		return err
-	}
-	for _, f := range all {
-		f.End(f.View, notOverInTime(f.Name, f.View))
-	}
-	return nil
+	return err
+}
+
+// AwaitFailover is AwaitFailovers for one guest. It returns what End would get.
+func AwaitFailover(ctx context.Context, l Failovers, r *operation.Run, name string, v wire.FailoverView) (_ wire.FailoverView, failure error) {
+	end := func(last wire.FailoverView, err error) { v, failure = last, err }
+	err := AwaitFailovers(ctx, l, r, []Begun{{name, v, end}})
+	return v, cmp.Or(err, failure)
 }
 
 // hasEnded reads the state of the failover again, and calls End if there is nothing left to wait for.
@@ -90,22 +74,17 @@ func (f *Begun) hasEnded(ctx context.Context, l Failovers, waited time.Duration)
 	if !isOver(f.View) {
 		f.View, err = nextView(ctx, l, f.Name, f.View)
 	}
+	failover := f.View.Record.Failover
+	isLimitedByHosts := failover != nil && (failover.Replicated || failover.Switch)
 	switch {
 	case err != nil || isOver(f.View):
-		f.End(f.View, cmp.Or(err, errorOf(f.Name, FailedIn(f.View))))
-	case waited >= waitLimit(f.View):
+		f.End(f.View, cmp.Or(err, errorOf(f.Name, failedIn(f.View))))
+	case waited >= failoverTimeout && !isLimitedByHosts:
 		f.End(f.View, notOverInTime(f.Name, f.View))
 	default:
 		return false
 	}
 	return true
-}
-
-func waitLimit(v wire.FailoverView) time.Duration {
-	if f := v.Record.Failover; f != nil && (f.Replicated || f.Switch) {
-		return operation.NoLimit
-	}
-	return failoverTimeout
 }
 
 // notOverInTime returns the error for a failover that is still in progress at the end of the wait.
@@ -194,8 +173,8 @@ var earlyRefusals = []string{
 	ft.RefusedHostDevice, ft.RefusedCapacity,
 }
 
-// FailedIn returns the failover in v if it has failed, and nil otherwise.
-func FailedIn(v wire.FailoverView) *ft.Failover {
+// failedIn returns the failover in v if it has failed, and nil otherwise.
+func failedIn(v wire.FailoverView) *ft.Failover {
 	if f := v.Record.Failover; f != nil && f.Phase == ft.FailoverFailed {
 		return f
 	}
@@ -205,15 +184,11 @@ func FailedIn(v wire.FailoverView) *ft.Failover {
 // isSettling reports whether the status of a guest is still going to change as a result of its switchover. before is the pair's
 // state before the switchover.
 func isSettling(s ft.Status, before ft.PairStatus) bool {
-	i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Pair == before.Name })
-	if i < 0 {
-		return false
-	}
-	g := &s.Guests[i]
+	g := new(operation.GuestOf(s, before.Name))
 	if g.SwitchingTo != "" {
 		return g.SwitchingTo == g.Host // A different destination means that another switchover has begun.
 	}
-	if !summary.Short(g) || s.Paused() {
+	if g.Pair == "" || !summary.Short(g) || s.Paused() {
 		return false
 	}
 	// Wait for each replica that was in sync before, is not in sync now, and is on a host that accepts guests.

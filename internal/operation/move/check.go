@@ -29,25 +29,10 @@ func MaySwitch(p ft.PairStatus) error {
 		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl failover " + text.Shell(p.Called())}
 	case len(p.Secondaries) == 0:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no " + phrase.Secondary(p.Mechanism), Hint: "ftctl protect " + text.Shell(p.Called())}
+	case p.Protection != nil && p.Protection.Unready != "": // The guest could not serve its clients on the host of its secondary.
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: %s", p.Called(), p.Protection.Unready), Hint: "fix that first; see ftctl status"}
 	}
-	return checkDestinationReady(p)
-}
-
-// StopsSwitchover reports whether an error from a switchover request would also make its step fail. Some errors would not:
-// the step waits until a temporary obstacle is gone, and uses a live migration for a guest on shared storage.
-func StopsSwitchover(p ft.PairStatus, err error) bool {
-	if !operation.IsPermanent(err) || operation.SharesDisks(p) {
-		return false
-	}
-	return !operation.IsBusy(err) && ft.CauseOf(err) == ""
-}
-
-// checkDestinationReady returns an error if the guest could not serve its clients on the host of its secondary.
-func checkDestinationReady(p ft.PairStatus) error {
-	if p.Protection == nil || p.Protection.Unready == "" {
-		return nil
-	}
-	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: %s", p.Called(), p.Protection.Unready), Hint: "fix that first; see ftctl status"}
+	return nil
 }
 
 // checkDestinationAllowed refuses the switchover of a guest on shared storage to a host that is not allowed. The leader cannot
@@ -75,7 +60,9 @@ func checkRoute(ctx context.Context, l Leader, s *operation.State, p ft.PairStat
 	}
 	p = operation.WithDestination(p, route.To)
 	_, err := l.StartFailover(api.DryRun(ctx), wire.FailoverRequest{Pair: p.Name, Switch: true, To: operation.Target(p)})
-	if StopsSwitchover(p, err) || ft.CauseOf(err) == ft.CauseInProgress {
+	// The step waits until a temporary obstacle is gone, and uses a live migration for a guest on shared storage.
+	isLasting := operation.IsPermanent(err) && !operation.IsBusy(err) && ft.CauseOf(err) == ""
+	if isLasting && !operation.SharesDisks(p) || ft.CauseOf(err) == ft.CauseInProgress {
 		return err
 	}
 	if len(p.Secondaries) > 0 && operation.FirstReplica(p) != route.To {

@@ -33,73 +33,58 @@ type Leader interface {
 	ChangeProtection(ctx context.Context, r wire.ProtectRequest) (wire.OperationResponse, error)
 }
 
-// Move is the route of one guest.
+// Move is the route of one guest, and what one run has done for it.
 type Move struct {
 	Guest operation.Guest
 	planner.Route
 	// Prefer makes the destination the guest's preferred host.
 	Prefer bool
+
+	hasEnded       bool // hasEnded is true if the guest needs no further step, or has failed.
+	hasArrived     bool // hasArrived is true if the run has seen a switchover take the guest to its destination.
+	hasWatchedCopy bool // hasWatchedCopy is true once the run has displayed the copy of the guest's replica.
+	hasSecondary   bool // hasSecondary is true once a COLO pair has got a new secondary after its switchover.
+	attempts
 }
+
+// IsOver reports whether the guest has reached its destination, or has failed to.
+func (move *Move) IsOver() bool { return move.hasEnded || move.hasArrived }
 
 // Mover plans the steps of moves. It remembers the attempts of one run, so a goal keeps one Mover. The zero value is ready for use.
 type Mover struct {
+	Moves []*Move
 	// LeaveSnapshots is as in operation.Scope.
 	LeaveSnapshots bool
-	// KeepsGoing moves the other guests if one fails. Finish returns the errors.
-	KeepsGoing bool
 	// SettlesEach waits for a guest's other replicas after each switchover. Otherwise Finish waits for all of them.
 	SettlesEach bool
+	// OnFailure, if not nil, gets the error of a guest that does not reach its destination. The other guests are then still moved.
+	OnFailure func(r *operation.Run, move *Move, err error)
 
-	guests map[string]*progress // by pair
 	// leftSnapshots has the snapshots that guests had left on other hosts when the run began.
 	leftSnapshots map[guestOnHost]ft.Listed
 	unsettled     []ft.PairStatus // unsettled has the guests that were switched over, as they were before.
 	errs          []error
 }
 
-// progress is what a run has done for one guest.
-type progress struct {
-	hasEnded   bool // hasEnded is true if the guest has arrived or has failed.
-	hasArrived bool // hasArrived is true if a switchover of this run has taken the guest to its destination.
-	isReported bool // isReported is true if a step has shown where the guest runs.
-	failures   int  // the number of switchovers that have failed
-	// afterJob is set if the previous attempt waited for a job. The host may answer the next attempt with the refusal that this job caused.
-	afterJob bool
-	// vetoes has the reasons for which the guest's application has vetoed a switchover. The next attempt is not made before notBefore.
-	vetoes    []string
-	notBefore time.Time
-	// hasSecondary is true once a COLO pair has got a new secondary after its switchover.
-	hasSecondary bool
-}
-
-func (m *Mover) progressOf(move Move) *progress {
-	if m.guests == nil {
-		m.guests = map[string]*progress{}
-	}
-	if m.guests[move.Pair] == nil {
-		m.guests[move.Pair] = &progress{}
-	}
-	return m.guests[move.Pair]
+// KeepGoing makes the mover continue with the other guests if one fails. Finish then returns the errors.
+func (m *Mover) KeepGoing() {
+	m.OnFailure = func(_ *operation.Run, _ *Move, err error) { m.errs = append(m.errs, err) }
 }
 
 // Steps returns the steps that take the guests from where they are to their destinations, one guest at a time. A guest whose application
 // has vetoed its switchover comes after the others.
-func (m *Mover) Steps(ctx context.Context, l Leader, s *operation.State, moves []Move) (steps []operation.Step) {
+func (m *Mover) Steps(ctx context.Context, l Leader, s *operation.State) []operation.Step {
 	if m.leftSnapshots == nil {
 		m.leftSnapshots = snapshotsLeftBehind(s.Status)
 	}
-	if s.Saved.Shared != nil {
-		steps = append(steps, protectAgain(l, *s.Saved.Shared))
-	}
-	moves = slices.Clone(moves)
-	slices.SortStableFunc(moves, func(a, b Move) int { return len(m.progressOf(a).vetoes) - len(m.progressOf(b).vetoes) })
-	for _, move := range moves {
-		if m.progressOf(move).hasEnded || !s.Holds(move.Guest) {
+	steps := ProtectAgain(l, s)
+	for _, move := range slices.SortedStableFunc(slices.Values(m.Moves), func(a, b *Move) int { return len(a.vetoes) - len(b.vetoes) }) {
+		if move.hasEnded || !s.Holds(move.Guest) {
 			continue
 		}
 		isNext := s.Phase == operation.Running && len(steps) == 0
 		own := m.stepsOf(ctx, l, s, move, isNext)
-		m.progressOf(move).hasEnded = isNext && len(own) == 0
+		move.hasEnded = isNext && len(own) == 0
 		for _, step := range own {
 			step.Guests = []operation.Guest{move.Guest}
 			step.OnFailure = func(r *operation.Run, err error) error { return m.fail(r, move, err) }
@@ -110,10 +95,10 @@ func (m *Mover) Steps(ctx context.Context, l Leader, s *operation.State, moves [
 }
 
 // stepsOf returns the remaining steps of one guest. If isNext is true, it asks the leader for work that the status may not show yet.
-func (m *Mover) stepsOf(ctx context.Context, l Leader, s *operation.State, move Move, isNext bool) (steps []operation.Step) {
+func (m *Mover) stepsOf(ctx context.Context, l Leader, s *operation.State, move *Move, isNext bool) (steps []operation.Step) {
 	p, err := s.FindPair(move.Guest)
-	if err != nil && m.progressOf(move).hasArrived {
-		return nil
+	if move.hasArrived { // Whatever has happened to the guest since then is not this operation's concern.
+		return move.newSecondary(l, p)
 	}
 	if err != nil {
 		return []operation.Step{operation.Failing(move.Guest, err)}
@@ -130,17 +115,11 @@ func (m *Mover) stepsOf(ctx context.Context, l Leader, s *operation.State, move 
 		}
 		host = cmp.Or(newHost(view.Record), at)
 	}
-	if m.progressOf(move).hasArrived { // Whatever has happened to the guest since then is not this operation's concern.
-		steps, host = nil, move.To
-	}
-	needsSecondary := host != move.From && !p.Mechanism.Has(ft.Switchover) && !m.progressOf(move).hasSecondary
 	switch {
-	case host == move.To && needsSecondary:
-		return append(steps, m.addSecondary(l, move))
 	case host == move.To:
-		return steps
+		return append(steps, move.newSecondary(l, p)...)
 	case host != at: // A step for the guest's old host would move it back.
-		return append(steps, operation.Failing(move.Guest, notYetAt(move)))
+		return append(steps, operation.Failing(move.Guest, move.notYetThere()))
 	case host != move.From && host != move.Via:
 		return append(steps, operation.Failing(move.Guest, operation.ChangedSince("%s is now on %s", p.Called(), host)))
 	}
@@ -148,7 +127,7 @@ func (m *Mover) stepsOf(ctx context.Context, l Leader, s *operation.State, move 
 		steps = append(steps, m.switchover(l, move, p, move.Via))
 	}
 	if move.Leaves != "" { // This has no step once the copy has ended.
-		steps = append(steps, relocation(ctx, l, s, move, p, isNext)...)
+		steps = append(steps, move.relocation(ctx, l, s, p, isNext)...)
 	}
 	return append(steps, m.switchover(l, move, p, move.To))
 }
@@ -162,8 +141,8 @@ func newHost(record ft.FailoverRecord) ft.HostID {
 	return record.Host
 }
 
-// notYetAt returns the error of a step for which the status does not show the guest or its replica in their places yet.
-func notYetAt(move Move) error {
+// notYetThere returns the error of a step for which the status does not show the guest or its replica in their places yet.
+func (move *Move) notYetThere() error {
 	return operation.Again(&ft.Fault{
 		Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Hint: "ftctl status " + text.Shell(move.Route.Guest),
 		Text: fmt.Sprintf("%s has not reached %s, because the guest or its replica was moved or stopped in the meantime", move.Route.Guest, move.To),
@@ -171,57 +150,63 @@ func notYetAt(move Move) error {
 }
 
 // fail records that a guest does not reach its destination. It returns the error unless the other guests are still moved.
-func (m *Mover) fail(r *operation.Run, move Move, err error) error {
+func (m *Mover) fail(r *operation.Run, move *Move, err error) error {
 	if e, isExplained := errors.AsType[*exit.Error](err); isExplained && move.Leaves != "" {
-		e.Text, e.Hint = midway(r, move, e.Text)
+		e.Text, e.Hint = move.midway(operation.GuestOf(r.Status, move.Pair).Host, e.Text)
 	}
-	m.progressOf(move).hasEnded = true
+	move.hasEnded = true
 	r.RecordFailure(move.Guest, err)
-	if !m.KeepsGoing {
+	if m.OnFailure == nil {
 		return err
 	}
-	m.errs = append(m.errs, err)
+	m.OnFailure(r, move, err)
 	return nil
 }
 
-// midway adds to a message where a guest is on a route of several steps, and returns a hint on how to continue.
-func midway(r *operation.Run, move Move, message string) (_, hint string) {
-	return midwayOn(operation.GuestOf(r.Status, move.Pair).Host, move, message)
-}
-
-func midwayOn(host ft.HostID, move Move, message string) (_, hint string) {
+// midway adds to a message on which host a guest is on a route of several steps, and returns a hint on how to continue.
+func (move *Move) midway(host ft.HostID, message string) (_, hint string) {
 	name := move.Route.Guest
 	message += fmt.Sprintf("\n%s was last seen on %s, while moving from %s to %s", name, host, move.From, move.To)
 	return message, fmt.Sprintf("ftctl status %[1]s shows where it is; ftctl switch %[1]s --to %[2]s continues from there", text.Shell(name), move.To)
 }
 
-// addSecondary returns the step that gives a COLO pair a new secondary. Its switchover is a failover, which leaves it without one.
-func (m *Mover) addSecondary(l Leader, move Move) operation.Step {
-	return operation.Step{Name: "the new secondary of " + move.Route.Guest, Do: func(ctx context.Context, r *operation.Run) error {
+// newSecondary returns the step that a COLO pair needs at its destination. Its switchover is a failover, which leaves it without a secondary.
+func (move *Move) newSecondary(l Leader, p ft.PairStatus) []operation.Step {
+	if !p.Mechanism.Has(ft.LockStep) || move.From == move.To || move.hasSecondary {
+		return nil
+	}
+	return []operation.Step{{Name: "the new secondary of " + move.Route.Guest, Do: func(ctx context.Context, r *operation.Run) error {
 		err := replicas.AddSecondary(ctx, l, r, ft.ReplicaSpec{Pair: move.Pair})
-		m.progressOf(move).hasSecondary = err == nil
+		move.hasSecondary = err == nil
 		return plans.Retry(ctx, l, r, err)
-	}}
+	}}}
 }
 
 // Finish is for Effect.Finish. It waits until the status shows the switchovers, and records where each guest is. It returns the errors
-// of the guests that have not arrived.
-func (m *Mover) Finish(ctx context.Context, l Failovers, r *operation.Run, moves []Move) error {
+// of the guests that have not arrived, except those that OnFailure has dealt with.
+func (m *Mover) Finish(ctx context.Context, l Failovers, r *operation.Run) error {
 	m.settle(ctx, r)
 	var vetoed, reasons []string
-	for _, move := range moves {
-		switch p := m.progressOf(move); {
-		case len(p.vetoes) > len(vetoDelays):
-			vetoed, reasons = append(vetoed, move.Route.Guest), append(reasons, p.vetoes[len(vetoDelays)])
-		case r.Holds(move.Guest) && (r.Result(move.Guest) == nil || !p.hasEnded):
+	for _, move := range m.Moves {
+		switch {
+		case len(move.vetoes) > len(vetoDelays):
+			vetoed = append(vetoed, move.Route.Guest)
+			reasons = append(reasons, move.vetoes[len(vetoDelays)])
+		case r.Holds(move.Guest) && (r.Result(move.Guest) == nil || !move.hasEnded):
 			RecordPlace(ctx, l, r, move.Guest)
 		}
 	}
 	if len(vetoed) == 0 {
 		return errors.Join(m.errs...)
 	}
-	veto := &VetoError{exit.New(exit.Failed, strings.Join(reasons, "; "), "make another member the leader, then repeat the command for "+strings.Join(vetoed, ", "))}
+	veto := exit.New(exit.Failed, strings.Join(reasons, "; "), "make another member the leader, then repeat the command for "+strings.Join(vetoed, ", "))
 	return errors.Join(append(m.errs, veto)...)
+}
+
+// Locate returns the host of a protected guest, even if the status does not show its last move yet. The view has that move.
+func Locate(ctx context.Context, l Failovers, s ft.Status, pair string) (ft.HostID, wire.FailoverView) {
+	view, _ := l.FailoverStatus(ctx, pair) // A guest that has never moved may have no record.
+	return cmp.Or(newHost(view.Record), operation.GuestOf(s, pair).Host), view
 }
 
 // RecordPlace makes the host of a protected guest the operation's result for it.

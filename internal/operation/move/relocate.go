@@ -13,80 +13,71 @@ import (
 	"ftagent/internal/operation/plans"
 )
 
+// DeletesReplicas is the harm of a goal that cannot know beforehand which replicas it will move. A replica moves by creating a new
+// one and deleting the old one.
+const DeletesReplicas = "delete the old images of the replicas that it moves"
+
+// DeletesReplica returns the harm of a move that deletes a guest's replica. That is DeletesReplicas if the operator has confirmed it.
+func DeletesReplica(s *operation.State, guest string, host ft.HostID) string {
+	if slices.Contains(s.Saved.Confirmed, DeletesReplicas) {
+		return DeletesReplicas
+	}
+	return fmt.Sprintf("delete the replica of %s on %s", guest, host)
+}
+
 // relocation returns the step that moves a guest's replica to the destination of its route, unless the replica is there. If isNext is
 // true, it also looks for a plan that is doing so.
-func relocation(ctx context.Context, l Leader, s *operation.State, move Move, p ft.PairStatus, isNext bool) []operation.Step {
+func (move *Move) relocation(ctx context.Context, l Leader, s *operation.State, p ft.PairStatus, isNext bool) []operation.Step {
 	step := operation.Step{Name: fmt.Sprintf("the copy of %s to %s", move.Route.Guest, move.To)}
 	if !operation.SharesDisks(p) {
-		step.Harms = []string{DeletesReplica(move.Route.Guest, move.Leaves)}
+		step.Harms = []string{DeletesReplica(s, move.Route.Guest, move.Leaves)}
 	}
 	running := ""
-	if isNext {
+	if isNext && !move.hasWatchedCopy {
 		running = plans.RunningFor(ctx, l, s, func(m ft.Move) bool { return m.Pair == p.Name && m.To == move.To })
 	}
 	switch {
 	case running != "":
 		step.Kind = operation.UnderWay
-		step.Do = func(ctx context.Context, r *operation.Run) error { return followRelocation(ctx, l, r, move, running) }
+		step.Do = func(ctx context.Context, r *operation.Run) error { return move.watchCopy(ctx, l, r, running) }
 	case hasReplicaOn(&p, move.To):
 		return nil
 	default:
-		step.Do = func(ctx context.Context, r *operation.Run) error {
-			plan, err := startRelocation(ctx, l, r, move, p)
-			if err != nil {
-				return plans.Retry(ctx, l, r, err)
-			}
-			return followRelocation(ctx, l, r, move, plan)
-		}
+		step.Do = func(ctx context.Context, r *operation.Run) error { return move.copyReplica(ctx, l, r, p) }
 	}
 	return []operation.Step{step}
-}
-
-// DeletesReplica returns the harm of a move that deletes a guest's replica.
-func DeletesReplica(guest string, host ft.HostID) string {
-	return fmt.Sprintf("delete the replica of %s on %s", guest, host)
-}
-
-// CoveredBy returns a step of a Mover with one harm in place of its own. It is for a goal whose confirmation covers the move of any
-// replica, because it cannot know beforehand which replicas it will move.
-func CoveredBy(harm string, step operation.Step) operation.Step {
-	do := step.Do
-	step.Harms = []string{harm}
-	step.Do = func(ctx context.Context, r *operation.Run) error {
-		defer func(confirmed []string) { r.Saved.Confirmed = confirmed }(r.Saved.Confirmed)
-		r.Saved.Confirmed = nil // The run has checked the harm that covers the step.
-		return do(ctx, r)
-	}
-	return step
 }
 
 func hasReplicaOn(p *ft.PairStatus, host ft.HostID) bool {
 	return p != nil && slices.Contains(p.SecondaryHosts(), host)
 }
 
-// startRelocation starts the plan that moves the replica, and returns its ID.
-func startRelocation(ctx context.Context, l Leader, r *operation.Run, move Move, p ft.PairStatus) (string, error) {
+// copyReplica starts the plan that moves the replica, and watches it.
+func (move *Move) copyReplica(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus) error {
 	if p.MovablePrimary() == nil || len(p.Secondaries) == 0 {
-		return "", notYetAt(move)
+		return move.notYetThere()
 	}
 	plan, err := plans.Propose(ctx, l, &r.State, wire.PlanRequest{Relocate: &wire.Relocation{Pair: p.Name, Host: move.To}})
 	switch {
 	case err != nil:
-		return "", err
 	case len(plan.Moves) == 0: // The replica is there, but the status does not show it yet.
-		return "", notYetAt(move)
+		return move.notYetThere()
 	case plan.Moves[0].From != "" && !operation.SharesDisks(p):
-		err = operation.CheckConfirmed([]string{DeletesReplica(move.Route.Guest, plan.Moves[0].From)}, r.Saved.Confirmed)
+		err = operation.CheckConfirmed([]string{DeletesReplica(&r.State, move.Route.Guest, plan.Moves[0].From)}, r.Saved.Confirmed)
+	}
+	if err == nil {
+		err = plans.Start(ctx, l, r, plan.ID)
 	}
 	if err != nil {
-		return "", err
+		return plans.Retry(ctx, l, r, err)
 	}
-	return plan.ID, plans.Start(ctx, l, r, plan.ID)
+	return move.watchCopy(ctx, l, r, plan.ID)
 }
 
-// followRelocation follows the plan that moves the replica, until the status shows the replica in its new place.
-func followRelocation(ctx context.Context, l Leader, r *operation.Run, move Move, plan string) error {
-	r.IfInterrupted(midway(r, move, fmt.Sprintf("stopped watching; plan %s continues", plan)))
+// watchCopy follows the plan that moves the replica, until the status shows the replica in its new place.
+func (move *Move) watchCopy(ctx context.Context, l Leader, r *operation.Run, plan string) error {
+	move.hasWatchedCopy = true
+	r.IfInterrupted(move.midway(operation.GuestOf(r.Status, move.Pair).Host, fmt.Sprintf("stopped watching; plan %s continues", plan)))
 	warn := sync.OnceFunc(func() {
 		r.Done(operation.Guest{}, fmt.Sprintf("the copy of %s is not aborted, because plan %s also works for other guests", move.Route.Guest, plan))
 		_ = r.Save(ctx) // The response to the cancellation shows what is saved. The end of the task stores it again.

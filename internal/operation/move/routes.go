@@ -79,19 +79,14 @@ func RouteOf(ctx context.Context, l Leader, s *operation.State, p ft.PairStatus,
 
 // BalancingRoutes returns the switchovers that distribute the running guests evenly over the hosts.
 func BalancingRoutes(ctx context.Context, l Leader, s ft.Status) ([]planner.Route, error) {
-	ready := map[string]bool{}
-	for i := range s.Guests {
-		g := &s.Guests[i]
+	guests, ready := operation.IndexGuests(s), map[string]bool{}
+	for _, p := range s.Pairs {
+		g := guests.Of(p.Name)
 		// An automatic failback would undo the switchover.
 		staysOnPreferred := s.Auto != nil && s.Auto.FailbackS > 0 && g.Host == g.PreferredHost
 		isHealthy := g.State == ft.ServiceRunning && g.IsReplicated() && notes.AddressFollowsToReplicas(g)
-		ready[g.Pair] = isHealthy && !staysOnPreferred && !g.Failback.Open()
-	}
-	for _, p := range s.Pairs {
-		if p.Protection != nil && len(p.Protection.FailoverOnly) > 0 {
-			ready[p.Name] = false
-		}
-		ready[p.Name] = ready[p.Name] && canSwitchForBalance(p)
+		isLeftToFailback := staysOnPreferred || g.Failback.Open()
+		ready[p.Name] = isHealthy && !isLeftToFailback && canSwitchForBalance(p)
 	}
 	snapshot, err := l.Snapshot(ctx)
 	if err != nil {
@@ -103,7 +98,7 @@ func BalancingRoutes(ctx context.Context, l Leader, s ft.Status) ([]planner.Rout
 // canSwitchForBalance reports whether a guest can be switched over now, stays protected meanwhile, leaves no snapshots behind, and
 // has no lagging replica.
 func canSwitchForBalance(p ft.PairStatus) bool {
-	if p.Protection.SnapshotsThatHoldIt().Count > 0 {
+	if p.Protection.SnapshotsThatHoldIt().Count > 0 || p.Protection != nil && len(p.Protection.FailoverOnly) > 0 {
 		return false
 	}
 	return MaySwitch(p) == nil && !operation.SharesDisks(p) && !slices.ContainsFunc(p.SecondaryHosts(), p.Lags)

@@ -39,7 +39,7 @@ func switchShared(ctx context.Context, l Leader, r *operation.Run, p ft.PairStat
 		return err
 	}
 	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy, RequireWatchdog: p.Protection.RequireWatchdog}
-	request.Start = StartSpecOf(s, p.Protection.Start)
+	request.Start = startSpecOf(s, p.Protection.Start)
 	request.Hosts = wire.InheritedHosts(p.Protection.Hosts)
 	r.Saved.Shared = &operation.SharedSwitch{Protection: request, Replicas: pair.Replicas, To: move.Host, SecondaryHost: secondaryHost, Prefer: prefer}
 	if err := r.Save(ctx); err != nil {
@@ -64,12 +64,12 @@ func switchShared(ctx context.Context, l Leader, r *operation.Run, p ft.PairStat
 
 // afterShared returns the error of a step in which switchShared has returned err. Each new attempt first protects the guest again, which
 // resets the time limit for retries, so the attempts are counted instead.
-func (done *progress) afterShared(s *operation.State, err error) error {
+func (a *attempts) afterShared(s *operation.State, err error) error {
 	if err == nil || s.Saved.Shared == nil || !operation.IsTemporary(err) {
 		return err
 	}
-	done.failures++
-	if done.failures < attemptsMax {
+	a.failures++
+	if a.failures < attemptsMax {
 		return err
 	}
 	return exit.New(exit.Failed, err.Error(), operation.FaultOf(err).Hint)
@@ -117,10 +117,14 @@ func removePair(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus
 	return err
 }
 
-// protectAgain returns the step that protects a guest after its switchover, wherever the guest is now.
-func protectAgain(l Leader, saved operation.SharedSwitch) operation.Step {
-	name := saved.Protection.Guest
-	return operation.Step{
+// ProtectAgain returns the step that protects a guest after its switchover, wherever the guest is now. It returns no step unless the
+// operation has ended the protection of a guest.
+func ProtectAgain(l Leader, s *operation.State) []operation.Step {
+	if s.Saved.Shared == nil {
+		return nil
+	}
+	saved, name := *s.Saved.Shared, s.Saved.Shared.Protection.Guest
+	return []operation.Step{{
 		Name: "the new protection of " + name, Kind: operation.Closing,
 		Do: func(ctx context.Context, r *operation.Run) error {
 			if err := protectWhereItIs(ctx, l, r, saved); err != nil {
@@ -138,7 +142,7 @@ func protectAgain(l Leader, saved operation.SharedSwitch) operation.Step {
 			r.Record(operation.Guest{}, name+" is not protected")
 			return err
 		},
-	}
+	}}
 }
 
 func protectWhereItIs(ctx context.Context, l Leader, r *operation.Run, saved operation.SharedSwitch) error {
@@ -185,9 +189,9 @@ func secondaryAfter(s ft.Snapshot, guest ft.Pair, move wire.MigrateSpec) (ft.Hos
 	return options[0].Secondary, nil
 }
 
-// StartSpecOf returns the request that restores a guest's previous start order. It drops dependencies on guests that are not
+// startSpecOf returns the request that restores a guest's previous start order. It drops dependencies on guests that are not
 // protected any more.
-func StartSpecOf(s ft.Snapshot, previous ft.StartOrder) wire.StartSpec {
+func startSpecOf(s ft.Snapshot, previous ft.StartOrder) wire.StartSpec {
 	if previous.IsZero() {
 		return wire.StartSpec{}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestAGuestOnSharedStorageLosesItsProtectionOnlyAFewTimes(t *testing.T) {
-	var done progress
+	var done attempts
 	s := &operation.State{Saved: operation.Saved{Shared: &operation.SharedSwitch{}}}
 	refusal := operation.Again(&ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: "not yet"}, operation.NoLimit)
 	for attempt := 1; attempt <= attemptsMax; attempt++ {

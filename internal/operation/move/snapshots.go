@@ -19,9 +19,9 @@ import (
 const currentSnapshotsMax = 50
 
 // SnapshotsError is the refusal to move guests that have snapshots.
-type SnapshotsError struct{ exitError }
+type SnapshotsError struct{ error }
 
-func (s *SnapshotsError) Unwrap() error { return s.exitError }
+func (s *SnapshotsError) Unwrap() error { return s.error }
 
 // CheckSnapshots refuses to move the guests if any of them would leave snapshots behind.
 func (m *Mover) CheckSnapshots(ctx context.Context, l Failovers, pairs ...ft.PairStatus) error {

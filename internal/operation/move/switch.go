@@ -62,21 +62,15 @@ func (g *Switch) Plan(ctx context.Context, l Leader, s *operation.State) (e oper
 	if !slices.EqualFunc(g.Guests, g.Routes, func(guest operation.Guest, route planner.Route) bool { return guest.Pair == route.Pair }) {
 		return e, &ft.Fault{Code: ft.FaultInput, Text: "a switchover needs the route of each guest"}
 	}
-	g.mover.LeaveSnapshots = g.LeaveSnapshots
-	g.mover.KeepsGoing = g.KeepsGoing
-	g.mover.SettlesEach = !g.ToReplicas
-	var moves []Move
-	for i, route := range g.Routes {
-		moves = append(moves, Move{Guest: g.Guests[i], Route: route, Prefer: g.Prefer})
+	if g.mover.Moves == nil {
+		g.setUpMover()
 	}
-	if s.Phase != operation.Running {
-		if err := g.check(ctx, l, s, moves); err != nil {
-			return e, err
-		}
+	if err := g.check(ctx, l, s); err != nil {
+		return e, err
 	}
-	e.Steps = g.mover.Steps(ctx, l, s, moves)
+	e.Steps = g.mover.Steps(ctx, l, s)
 	hasMoves := len(e.Steps) > 0
-	for _, move := range moves {
+	for _, move := range g.mover.Moves {
 		if setsPreferredHost(s, move) {
 			e.Add(preferCurrentHost(l, move))
 		}
@@ -85,16 +79,17 @@ func (g *Switch) Plan(ctx context.Context, l Leader, s *operation.State) (e oper
 		e.ShowResultsAsText()
 	}
 	e.Stop = func(ctx context.Context, r *operation.Run) error { return r.StopGuests(ctx, g.Guests) }
-	e.Finish = func(ctx context.Context, r *operation.Run) error {
-		g.reportArrived(ctx, l, r, moves)
-		return g.mover.Finish(ctx, l, r, moves)
-	}
+	e.Finish = func(ctx context.Context, r *operation.Run) error { return g.finish(ctx, l, r) }
 	if s.Phase != operation.Previewing {
 		return e, nil
 	}
-	err := g.announce(ctx, l, s, e.Log(), moves)
-	if err != nil {
-		return e, err
+	for _, move := range g.mover.Moves {
+		if err := g.announce(ctx, l, s, e.Log(), move.Route); err != nil {
+			return e, err
+		}
+		if setsPreferredHost(s, move) {
+			e.Log().Note(move.Route.Guest, string(move.To)+" becomes its preferred host")
+		}
 	}
 	forecast.WarnIfRoutesDegrade(ctx, l, e.Log(), g.Routes...)
 	if unreachable := notes.AddressesThatStay(e.Log(), s.Status, g.Routes...); hasMoves {
@@ -103,54 +98,48 @@ func (g *Switch) Plan(ctx context.Context, l Leader, s *operation.State) (e oper
 	return e, nil
 }
 
+func (g *Switch) setUpMover() {
+	g.mover = Mover{LeaveSnapshots: g.LeaveSnapshots, SettlesEach: !g.ToReplicas}
+	if g.KeepsGoing {
+		g.mover.KeepGoing()
+	}
+	for i, route := range g.Routes {
+		g.mover.Moves = append(g.mover.Moves, &Move{Guest: g.Guests[i], Route: route, Prefer: g.Prefer})
+	}
+}
+
 // check returns an error if a guest cannot begin its route. It checks every guest before any is moved.
-func (g *Switch) check(ctx context.Context, l Leader, s *operation.State, moves []Move) error {
-	for _, move := range moves {
+func (g *Switch) check(ctx context.Context, l Leader, s *operation.State) error {
+	if s.Phase == operation.Running {
+		return nil
+	}
+	for _, move := range g.mover.Moves {
 		p, err := s.FindPair(move.Guest)
-		if err != nil {
-			return err
+		if err == nil && !g.KeepsGoing {
+			err = checkRoute(ctx, l, s, p, move.Route)
 		}
-		if err := checkRoute(ctx, l, s, p, move.Route); err != nil && !g.KeepsGoing {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (g *Switch) announce(ctx context.Context, l Leader, s *operation.State, log operation.Log, moves []Move) (err error) {
-	for _, move := range moves {
-		p := *operation.PairOf(s.Status, move.Pair)
-		if g.ToReplicas {
-			err = g.mover.AnnounceSwitchover(ctx, l, log, operation.WithDestination(p, move.To), s.IsConfirmed, s.IsDryRun)
-		} else {
-			notes.KeptCopies(log, s.Status, move.Pair, move.To)
-			err = g.mover.AnnounceRoute(ctx, l, log, p, move.Route)
-		}
-		if err != nil {
-			return err
-		}
-		if setsPreferredHost(s, move) {
-			log.Note(move.Route.Guest, string(move.To)+" becomes its preferred host")
-		}
-	}
-	return nil
-}
-
-// reportArrived shows a result for each guest that an earlier leader has switched over to its replica.
-func (g *Switch) reportArrived(ctx context.Context, l Leader, r *operation.Run, moves []Move) {
-	for _, move := range moves {
-		done := g.mover.progressOf(move)
-		if !g.ToReplicas || !done.hasEnded || done.isReported {
+// finish also shows a result for each guest that an earlier leader has switched over to its replica.
+func (g *Switch) finish(ctx context.Context, l Leader, r *operation.Run) error {
+	for _, move := range g.mover.Moves {
+		if !g.ToReplicas || !move.hasEnded || move.hasArrived {
 			continue
 		}
 		if host, view := Locate(ctx, l, r.Status, move.Pair); host == move.To {
 			r.ShowResult(view, fmt.Sprintf("%s is running on %s", move.Route.Guest, move.To))
 		}
 	}
+	return g.mover.Finish(ctx, l, r)
 }
 
 // setsPreferredHost reports whether a guest that stays where it is gets that host as its preferred one.
-func setsPreferredHost(s *operation.State, move Move) bool {
+func setsPreferredHost(s *operation.State, move *Move) bool {
 	if !move.Prefer || move.From != move.To {
 		return false
 	}
@@ -160,7 +149,7 @@ func setsPreferredHost(s *operation.State, move Move) bool {
 
 // preferCurrentHost returns the step that makes a guest's host its preferred one. Any operator may do that with a switchover, so the
 // request has the role admin.
-func preferCurrentHost(l Leader, move Move) operation.Step {
+func preferCurrentHost(l Leader, move *Move) operation.Step {
 	return operation.Step{
 		Name: "the new preferred host of " + move.Route.Guest, Guests: []operation.Guest{move.Guest},
 		Do: func(ctx context.Context, r *operation.Run) error {

@@ -32,69 +32,85 @@ const (
 // vetoDelays are the delays before each retry after a veto. The leader uses the same delays for live migrations.
 var vetoDelays = []time.Duration{10 * time.Second, 30 * time.Second}
 
-// VetoError is the error for group members whose applications have vetoed their switchover.
-type VetoError struct{ exitError }
+// attempts is what a run knows about the switchovers of one guest that have not succeeded.
+type attempts struct {
+	failures int
+	// afterJob is set if the previous attempt waited for a job. The host may answer the next attempt with the refusal that this job caused.
+	afterJob bool
+	// vetoes has the reasons for which the guest's application has vetoed a switchover. The next attempt is not made before notBefore.
+	vetoes    []string
+	notBefore time.Time
+}
 
-func (v *VetoError) Unwrap() error { return v.exitError }
+// SwitchAtOnce makes one attempt to switch a guest over to its first secondary. It returns an error instead of waiting for a backup, a
+// resync or a plan. A guest on shared storage is unprotected afterwards, until the step from ProtectAgain has been taken.
+func SwitchAtOnce(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus) error {
+	if job := viewOf(ctx, l, p).Job; job != "" {
+		return ft.BusyWith(p.Called(), job)
+	}
+	if operation.SharesDisks(p) {
+		return switchShared(ctx, l, r, p, false)
+	}
+	_, err := requestSwitchover(ctx, l, r, p, false)
+	return err
+}
 
-// exitError lets an error type embed an *exit.Error without hiding its method Error.
-type exitError = *exit.Error
+// requestSwitchover has a guest switched over to its first secondary, and waits for the result.
+func requestSwitchover(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus, prefer bool) (wire.FailoverView, error) {
+	request := wire.FailoverRequest{Pair: p.Name, Switch: true, To: operation.Target(p), By: r.By, Reason: cmp.Or(r.Reason, "switch")}
+	// A leader that shows no preferred host cannot store one, and may reject the key.
+	request.Prefer = prefer && p.Protection != nil && p.Protection.Hosts.Preferred != ""
+	v, err := l.StartFailover(ctx, request)
+	if err != nil {
+		return wire.FailoverView{}, err
+	}
+	return AwaitFailover(ctx, l, r, p.Called(), v)
+}
 
 // switchover returns the step that switches a guest over to the host of one of its replicas.
-func (m *Mover) switchover(l Leader, move Move, p ft.PairStatus, to ft.HostID) operation.Step {
+func (m *Mover) switchover(l Leader, move *Move, p ft.PairStatus, to ft.HostID) operation.Step {
 	p = operation.WithDestination(p, to)
-	move.Prefer = move.Prefer && to == move.To
-	return operation.Step{Name: switchoverName(move, to), Do: func(ctx context.Context, r *operation.Run) error {
+	prefer := move.Prefer && to == move.To
+	return operation.Step{Name: move.switchoverName(to), Do: func(ctx context.Context, r *operation.Run) error {
 		if len(p.Secondaries) > 0 && operation.FirstReplica(p) != to {
-			return notYetAt(move)
+			return move.notYetThere()
 		}
 		if err := cmp.Or(checkDestinationAllowed(p), m.CheckSnapshots(ctx, l, p)); err != nil {
 			return err
 		}
 		if operation.SharesDisks(p) {
-			err := switchShared(ctx, l, r, p, move.Prefer)
-			m.progressOf(move).isReported = true
-			m.progressOf(move).hasArrived = err == nil && to == move.To
-			return m.progressOf(move).afterShared(&r.State, err)
+			err := switchShared(ctx, l, r, p, prefer)
+			move.hasArrived = err == nil && to == move.To
+			return move.afterShared(&r.State, err)
 		}
-		return m.switchOver(ctx, l, r, move, p)
+		move.sayItContinues(r, p)
+		if _, err := r.Await(ctx, operation.NoLimit, func() bool { return !time.Now().Before(move.notBefore) }); err != nil {
+			return err
+		}
+		if _, err := AwaitJob(ctx, l, r, p); err != nil {
+			return err
+		}
+		v, err := requestSwitchover(ctx, l, r, p, prefer)
+		if err != nil {
+			return move.afterFailure(ctx, l, r, p, failedIn(v), err)
+		}
+		m.report(ctx, r, move, p, v)
+		return nil
 	}}
 }
 
-func switchoverName(move Move, to ft.HostID) string {
+func (move *Move) switchoverName(to ft.HostID) string {
 	return fmt.Sprintf("the switchover of %s to %s", move.Route.Guest, to)
 }
 
-func (m *Mover) switchOver(ctx context.Context, l Leader, r *operation.Run, move Move, p ft.PairStatus) error {
-	sayItContinues(r, move, p)
-	notBefore := m.progressOf(move).notBefore
-	if _, err := r.Await(ctx, operation.NoLimit, func() bool { return !time.Now().Before(notBefore) }); err != nil {
-		return err
-	}
-	if _, err := AwaitJob(ctx, l, r, p); err != nil {
-		return err
-	}
-	request := switchRequest(r, p)
-	// A leader that shows no preferred host cannot store one, and may reject the key.
-	request.Prefer = move.Prefer && p.Protection != nil && p.Protection.Hosts.Preferred != ""
-	v, err := l.StartFailover(ctx, request)
-	switch {
-	case operation.IsWaitedFor(err):
-		return plans.Retry(ctx, l, r, err)
-	case err != nil:
-		return m.afterFailure(ctx, l, r, move, p, nil, err)
-	}
-	return m.awaitSwitchover(ctx, l, r, move, p, v)
-}
-
 // watchSwitchover returns the step that waits for a switchover or a failover that is in progress, whatever its result.
-func (m *Mover) watchSwitchover(l Leader, move Move, p ft.PairStatus, v wire.FailoverView) operation.Step {
+func (m *Mover) watchSwitchover(l Leader, move *Move, p ft.PairStatus, v wire.FailoverView) operation.Step {
 	f := v.Record.Failover
-	step := operation.Step{Name: switchoverName(move, f.To), Do: func(ctx context.Context, r *operation.Run) error {
-		sayItContinues(r, move, p)
+	step := operation.Step{Name: move.switchoverName(f.To), Do: func(ctx context.Context, r *operation.Run) error {
+		move.sayItContinues(r, p)
 		v, err := AwaitFailover(ctx, l, r, p.Called(), v)
 		switch {
-		case FailedIn(v) != nil:
+		case failedIn(v) != nil:
 			return nil
 		case err == nil && f.Switch:
 			m.report(ctx, r, move, p, v)
@@ -107,44 +123,31 @@ func (m *Mover) watchSwitchover(l Leader, move Move, p ft.PairStatus, v wire.Fai
 	return step
 }
 
-func sayItContinues(r *operation.Run, move Move, p ft.PairStatus) {
+// sayItContinues sets the message for Ctrl-C during a switchover.
+func (move *Move) sayItContinues(r *operation.Run, p ft.PairStatus) {
 	message := fmt.Sprintf("interrupted: the switch of %s continues if it has already started", p.Called())
 	hint := "ftctl status"
 	if p.Mechanism.Has(ft.Switchover) {
 		hint = "to keep the guest where it is: ftctl cancel --switchover " + text.Shell(p.Called())
 	}
-	if rest := laterGuests(r, move); len(rest) > 0 {
+	var rest []string
+	for _, g := range r.GuestsOfSteps() {
+		if g != move.Guest {
+			rest = append(rest, text.Shell(g.Name))
+		}
+	}
+	if len(rest) > 0 {
 		message += "; " + phrase.CountOf(len(rest), "other guest was not moved", "other guests were not moved")
 		hint += "; to move the rest, run ftctl switch " + strings.Join(rest, " ")
 	}
 	if move.Leaves != "" {
-		message, hint = midway(r, move, message)
+		message, hint = move.midway(operation.GuestOf(r.Status, move.Pair).Host, message)
 	}
 	r.IfInterrupted(message, hint)
 }
 
-// laterGuests returns the names of the other guests that the operation has yet to move, for a command line.
-func laterGuests(r *operation.Run, move Move) (names []string) {
-	for _, g := range r.GuestsOfSteps() {
-		if g != move.Guest {
-			names = append(names, text.Shell(g.Name))
-		}
-	}
-	return names
-}
-
-func (m *Mover) awaitSwitchover(ctx context.Context, l Leader, r *operation.Run, move Move, p ft.PairStatus, v wire.FailoverView) error {
-	v, err := AwaitFailover(ctx, l, r, p.Called(), v)
-	if err != nil {
-		return m.afterFailure(ctx, l, r, move, p, FailedIn(v), err)
-	}
-	m.progressOf(move).hasArrived = operation.FirstReplica(p) == move.To
-	m.report(ctx, r, move, p, v)
-	return nil
-}
-
 // report shows the result of a switchover that has succeeded. p is the pair as it was before.
-func (m *Mover) report(ctx context.Context, r *operation.Run, move Move, p ft.PairStatus, v wire.FailoverView) {
+func (m *Mover) report(ctx context.Context, r *operation.Run, move *Move, p ft.PairStatus, v wire.FailoverView) {
 	f := v.Record.Failover
 	verb := "is running"
 	if f.Off {
@@ -153,34 +156,35 @@ func (m *Mover) report(ctx context.Context, r *operation.Run, move Move, p ft.Pa
 	line := fmt.Sprintf("%s %s on %s, after %v", p.Called(), verb, f.To, f.Ended.Sub(f.At).Round(100*time.Millisecond))
 	r.ShowResult(v, line)
 	r.Record(move.Guest, line)
-	m.progressOf(move).isReported = true
+	move.hasArrived = f.To == move.To
 	m.unsettled = append(m.unsettled, p)
 	r.ForgetInterruption()
-	if f.To != move.To {
-		r.IfInterrupted(midwayOn(f.To, move, "interrupted"))
+	if !move.hasArrived {
+		r.IfInterrupted(move.midway(f.To, "interrupted"))
 	}
-	if m.SettlesEach || f.To != move.To {
+	if m.SettlesEach || !move.hasArrived {
 		m.settle(ctx, r)
 	}
 }
 
 // afterFailure returns the error of a switchover that has failed with err. f is nil if it has not begun, or if its outcome is unknown.
-// The step is repeated if the cause was a libvirt job, the start of a shut-off guest, or a restart of the replica.
-func (m *Mover) afterFailure(ctx context.Context, l Leader, r *operation.Run, move Move, p ft.PairStatus, f *ft.Failover, err error) error {
-	done := m.progressOf(move)
+// The step is repeated if the cause was a plan, a libvirt job, the start of a shut-off guest, or a restart of the replica.
+func (move *Move) afterFailure(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus, f *ft.Failover, err error) error {
 	switch {
+	case operation.IsWaitedFor(err):
+		return plans.Retry(ctx, l, r, err)
 	case f != nil && isLost(r.Status, f.From): // The guest does not stay there.
 		why := fmt.Sprintf("the switchover of %s to %s has failed, because %s is lost", p.Called(), f.To, f.From)
 		return exit.New(exit.Failed, why, "ftctl status "+text.Shell(p.Called())+" shows whether it has been failed over")
 	case r.IsEnding() || f == nil && !operation.IsBusy(err):
 		return err
 	case f != nil && f.Refused == ft.RefusedMember:
-		done.veto(r, move, f.Detail)
+		move.veto(r, f.Detail)
 		return nil
 	}
-	done.failures++
-	if done.failures < attemptsMax {
-		switch hasPassed, waitErr := done.awaitCause(ctx, l, r, p, f, err); {
+	move.failures++
+	if move.failures < attemptsMax {
+		switch hasPassed, waitErr := move.awaitCause(ctx, l, r, p, f, err); {
 		case waitErr != nil:
 			return waitErr
 		case hasPassed:
@@ -201,20 +205,20 @@ func isLost(s ft.Status, host ft.HostID) bool {
 }
 
 // veto notes that a guest's application has vetoed its switchover.
-func (done *progress) veto(r *operation.Run, move Move, why string) {
-	if len(done.vetoes) == len(vetoDelays) {
-		done.hasEnded = true
+func (move *Move) veto(r *operation.Run, why string) {
+	if len(move.vetoes) == len(vetoDelays) {
+		move.hasEnded = true
 		r.RecordFailure(move.Guest, errors.New(why))
 	} else {
-		delay := vetoDelays[len(done.vetoes)]
-		done.notBefore = time.Now().Add(delay)
+		delay := vetoDelays[len(move.vetoes)]
+		move.notBefore = time.Now().Add(delay)
 		r.Say("%s; retrying in %v", why, delay)
 	}
-	done.vetoes = append(done.vetoes, why)
+	move.vetoes = append(move.vetoes, why)
 }
 
 // awaitCause finds out whether the cause of a failed switchover passes, and waits until it has.
-func (done *progress) awaitCause(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus, f *ft.Failover, err error) (hasPassed bool, _ error) {
+func (a *attempts) awaitCause(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus, f *ft.Failover, err error) (hasPassed bool, _ error) {
 	if f != nil && f.Off {
 		if wasStarted, _ := r.Await(ctx, lossReportTimeout, func() bool { return viewOf(ctx, l, p).PrimaryIsServing }); wasStarted {
 			r.Say("%s was started in the meantime, and will move when its replica is in sync again", p.Called())
@@ -227,8 +231,8 @@ func (done *progress) awaitCause(ctx context.Context, l Leader, r *operation.Run
 		return true, nil
 	}
 	waited, jobErr := AwaitJob(ctx, l, r, p)
-	hasPassed = waited || operation.IsBusy(err) || done.afterJob
-	done.afterJob = waited
+	hasPassed = waited || operation.IsBusy(err) || a.afterJob
+	a.afterJob = waited
 	return hasPassed, jobErr
 }
 

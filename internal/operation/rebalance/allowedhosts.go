@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
+	"ftagent/internal/operation/forecast"
 	"ftagent/internal/operation/notes"
 	"ftagent/internal/planner"
 )
@@ -89,41 +90,18 @@ func (g *Rebalance) Shown() ft.Plan {
 }
 
 // WorkAfterPlan predicts the switchovers, and the moves and the unsolved problems of the next plan for a request.
-func (g *Rebalance) WorkAfterPlan(s ft.Snapshot, request wire.PlanRequest) (work []ft.Work, _ []ft.Problem, _ error) {
-	s = planner.Apply(s.ForPlans(), g.plan)
-	for _, route := range g.Routes {
-		if p := ft.PairByName(s.Pairs, route.Pair); p != nil && p.Primary != nil {
-			work = append(work, switchOver(p, route.To))
-		}
-	}
+func (g *Rebalance) WorkAfterPlan(s ft.Snapshot, request wire.PlanRequest) ([]ft.Work, []ft.Problem, error) {
 	options, err := planner.OptionsOf(s.Policy, request)
 	if err != nil {
 		return nil, nil, err
 	}
-	next, err := planner.Plan(s, options)
-	movable := s.Movable()
-	for _, m := range next.Moves {
-		if p := ft.PairByName(movable, m.Pair); p != nil && m.Destination() != "" {
-			work = append(work, ft.Work{Guest: p.Called(), Kind: ft.WorkReplica, CopyMiB: p.MoveMiB()})
+	f := &forecast.Simulation{Snapshot: planner.Apply(s.ForPlans(), g.plan)}
+	for _, route := range g.Routes {
+		if p := ft.PairByName(f.Snapshot.Pairs, route.Pair); p != nil {
+			f.Swap(p, route.To, func(ft.HostID) bool { return false })
 		}
 	}
-	return work, next.Unresolved, err
-}
-
-// switchOver lets the guest of a snapshot's pair change places with its replica on a host, and returns the work that this takes.
-func switchOver(p *ft.Pair, to ft.HostID) ft.Work {
-	guest := *p.Primary
-	p.Secondaries = slices.Clone(p.Secondaries)
-	if i := slices.IndexFunc(p.Secondaries, func(replica ft.Instance) bool { return replica.Host == to }); i >= 0 {
-		guest.Host, p.Secondaries[i].Host = to, guest.Host
-	}
-	p.Primary = &guest
-	if p.Off != nil {
-		p.Off = &guest
-	}
-	work := ft.Work{Guest: p.Called(), Kind: ft.WorkMove}
-	if p.Runs() && p.Mechanism.Has(ft.DiskReplica) { // A COLO secondary already has the guest's memory.
-		work.CopyMiB = p.GuestMiB()
-	}
-	return work
+	next, err := planner.Plan(f.Snapshot, options)
+	f.Execute(next)
+	return f.Work, next.Unresolved, err
 }

@@ -14,7 +14,6 @@ import (
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/move"
 	"ftagent/internal/operation/plans"
-	"ftagent/internal/planner"
 )
 
 // This file has the step that executes the plan.
@@ -22,6 +21,9 @@ import (
 // stepsOfPlan returns the step that starts the plan or watches its run, unless that is over. The step names no guests, because it
 // must watch the run to its end even after it has released all of them.
 func (g *Rebalance) stepsOfPlan(ctx context.Context, l Leader, s *operation.State) ([]operation.Step, error) {
+	if errors.Is(g.planErr, operation.ErrStopped) {
+		return nil, g.planErr
+	}
 	if g.PlanID == "" || g.isPlanOver {
 		return nil, nil
 	}
@@ -45,7 +47,7 @@ func (g *Rebalance) stepsOfPlan(ctx context.Context, l Leader, s *operation.Stat
 		}
 	}
 	for _, m := range plans.Deletions(s.Status, g.plan) {
-		step.Harms = append(step.Harms, move.DeletesReplica(m.Domain, m.From))
+		step.Harms = append(step.Harms, move.DeletesReplica(s, m.Domain, m.From))
 	}
 	step.Do = func(ctx context.Context, r *operation.Run) error {
 		if err := plans.Start(ctx, l, r, g.PlanID); err != nil {
@@ -83,8 +85,10 @@ func (g *Rebalance) watch(ctx context.Context, l Leader, r *operation.Run, plan 
 	}
 	results := newResults(g)
 	err := plans.WatchEach(ctx, l, r, plan, func(run ft.Run) { results.record(ctx, r, run) })
-	// A cancellation during the last move prevents nothing.
-	g.isPlanOver = err == nil || r.Cancel != nil && results.areAllDone
+	g.isPlanOver = err == nil || r.Cancel != nil
+	if err != nil && r.Cancel != nil && !results.areAllDone { // A cancellation during the last move prevents nothing.
+		g.planErr = operation.ErrStopped
+	}
 	return err
 }
 
@@ -117,9 +121,9 @@ func (g *Rebalance) continueAfterFailedMoves(r *operation.Run, err error) error 
 	}
 	g.isPlanOver, g.planErr = true, err
 	pairs := r.Status.PairsByName()
-	g.Routes = slices.DeleteFunc(g.Routes, func(route planner.Route) bool {
-		p := pairs[route.Pair]
-		return p == nil || !slices.Contains(p.SecondaryHosts(), route.To)
+	g.mover.Moves = slices.DeleteFunc(g.mover.Moves, func(m *move.Move) bool {
+		p := pairs[m.Pair]
+		return p == nil || !slices.Contains(p.SecondaryHosts(), m.To)
 	})
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
+	"ftagent/internal/operation/move"
 	"ftagent/internal/operation/plans"
 	"ftagent/internal/planner"
 )
@@ -52,11 +53,12 @@ func TestFailedMovesPreventOnlyTheSwitchoversThatNeedThem(t *testing.T) {
 	r := operation.Local(nil, operation.Running, ft.AuditInfo{}, operation.Discard)
 	replica := []ft.InstanceStatus{{Instance: ft.Instance{Host: "host-b"}}}
 	r.Status.Pairs = []ft.PairStatus{{Name: "web", Secondaries: replica}, {Name: "db", Secondaries: replica}}
-	goal := &Rebalance{Routes: []planner.Route{{Pair: "web", To: "host-c"}, {Pair: "db", To: "host-b"}}}
+	mover := &move.Mover{Moves: []*move.Move{{Route: planner.Route{Pair: "web", To: "host-c"}}, {Route: planner.Route{Pair: "db", To: "host-b"}}}}
+	goal := &Rebalance{mover: mover}
 	if goal.continueAfterFailedMoves(r, errors.New("the plan is stale")) == nil {
 		t.Error("the goal continues after a refusal")
 	}
-	if err := goal.continueAfterFailedMoves(r, &plans.FailedMovesError{}); err != nil || len(goal.Routes) != 1 || goal.Routes[0].Pair != "db" {
-		t.Errorf("got the routes %v and %v, want only that of db", goal.Routes, err)
+	if err := goal.continueAfterFailedMoves(r, &plans.FailedMovesError{}); err != nil || len(mover.Moves) != 1 || mover.Moves[0].Pair != "db" {
+		t.Errorf("got %d moves and %v, want only that of db", len(mover.Moves), err)
 	}
 }

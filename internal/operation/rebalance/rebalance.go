@@ -33,10 +33,11 @@ type Rebalance struct {
 	Routes []planner.Route `json:"routes,omitempty"`
 
 	plan ft.Plan // On the leader, plan is read when it is first needed.
-	// isPlanOver is true once the plan needs no further step. planErr is then nil unless some of its moves have failed.
+	// isPlanOver is true once the plan needs no further step. planErr is then nil unless some of its moves have failed, or is
+	// operation.ErrStopped if a cancellation has come before its last move.
 	isPlanOver bool
 	planErr    error
-	mover      move.Mover
+	mover      *move.Mover
 }
 
 // New returns the goal of executing a plan, and of then making some switchovers.
@@ -88,19 +89,14 @@ func (*Rebalance) Action() string { return operation.ActionRebalance }
 
 // Plan is the goal's operation.Planner.
 func (g *Rebalance) Plan(ctx context.Context, l Leader, s *operation.State) (e operation.Effect, _ error) {
-	moves, err := g.moves()
-	if err != nil {
+	if err := g.setUpMover(); err != nil {
 		return e, err
 	}
-	e.Stop = func(ctx context.Context, r *operation.Run) error { return g.stop(ctx, l, r, moves) }
-	e.Finish = func(ctx context.Context, r *operation.Run) error {
-		return cmp.Or(g.planErr, g.mover.Finish(ctx, l, r, moves))
-	}
-	g.mover.LeaveSnapshots = g.LeaveSnapshots
-	g.mover.KeepsGoing, g.mover.SettlesEach = true, true
+	e.Stop = func(ctx context.Context, r *operation.Run) error { return g.stop(ctx, l, r) }
+	e.Finish = func(ctx context.Context, r *operation.Run) error { return cmp.Or(g.planErr, g.mover.Finish(ctx, l, r)) }
 	planSteps, err := g.stepsOfPlan(ctx, l, s)
-	e.Steps = append(planSteps, g.mover.Steps(ctx, l, s, moves)...)
-	if len(moves) > 0 { // A further plan follows the switchovers, and its run is the command's result.
+	e.Steps = append(planSteps, g.mover.Steps(ctx, l, s)...)
+	if len(g.mover.Moves) > 0 { // A further plan follows the switchovers, and its run is the command's result.
 		e.ShowResultsAsText()
 	}
 	if err != nil || s.Phase == operation.Running {
@@ -112,20 +108,22 @@ func (g *Rebalance) Plan(ctx context.Context, l Leader, s *operation.State) (e o
 	return e, g.check(ctx, l, s.Status)
 }
 
-// moves returns the switchovers.
-func (g *Rebalance) moves() (moves []move.Move, _ error) {
-	byPair := map[string]operation.Guest{}
-	for _, guest := range g.Guests {
-		byPair[guest.Pair] = guest
+// setUpMover gives the mover the switchovers, unless an earlier plan has done so.
+func (g *Rebalance) setUpMover() error {
+	if g.mover != nil {
+		return nil
 	}
+	mover := &move.Mover{LeaveSnapshots: g.LeaveSnapshots, SettlesEach: true}
+	mover.KeepGoing()
 	for _, route := range g.Routes {
-		guest, isClaimed := byPair[route.Pair]
-		if !isClaimed || route.Pair == "" {
-			return nil, &ft.Fault{Code: ft.FaultInput, Text: "a rebalance must claim the guest of each route"}
+		i := slices.IndexFunc(g.Guests, func(guest operation.Guest) bool { return guest.Pair == route.Pair })
+		if i < 0 || route.Pair == "" {
+			return &ft.Fault{Code: ft.FaultInput, Text: "a rebalance must claim the guest of each route"}
 		}
-		moves = append(moves, move.Move{Guest: guest, Route: route})
+		mover.Moves = append(mover.Moves, &move.Move{Guest: g.Guests[i], Route: route})
 	}
-	return moves, nil
+	g.mover = mover
+	return nil
 }
 
 // announce shows what the goal does, and returns the question for the operator.
@@ -151,12 +149,12 @@ func (g *Rebalance) check(ctx context.Context, l Leader, s ft.Status) error {
 }
 
 // stop cancels the goal's plan, or else its switchover.
-func (g *Rebalance) stop(ctx context.Context, l Leader, r *operation.Run, moves []move.Move) error {
+func (g *Rebalance) stop(ctx context.Context, l Leader, r *operation.Run) error {
 	if g.PlanID != "" && !g.isPlanOver {
 		return g.cancelPlan(ctx, l, r)
 	}
 	var switched []operation.Guest
-	for _, m := range moves {
+	for _, m := range g.mover.Moves {
 		switched = append(switched, m.Guest)
 	}
 	return r.StopGuests(ctx, switched)

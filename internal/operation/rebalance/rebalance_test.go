@@ -142,9 +142,43 @@ func TestAPreviewNamesTheReplicasThatAreDeleted(t *testing.T) {
 		state := &operation.State{Phase: operation.Previewing, Status: statusOf(l)}
 		e, err := rebalance.New(state.Status, plan, nil).Plan(t.Context(), l, state)
 		const question = "Execute 2 moves, and delete the old replicas of web on host-b"
-		harms := []string{move.DeletesReplica("db", "host-b"), move.DeletesReplica("web", "host-b")}
+		harms := []string{"delete the replica of db on host-b", "delete the replica of web on host-b"}
 		if err != nil || !strings.HasPrefix(e.Question, question) || !slices.Equal(e.Harms(), harms) || len(l.Changes) > 0 {
 			t.Errorf("got %q, %q and %v after %v", e.Question, e.Harms(), err, l.Changes)
 		}
 	})
+}
+
+func TestACancelledPlanIsDisplayedOnce(t *testing.T) {
+	type leader = *operationtest.Leader
+	ofPlan := func(l leader, plan ft.Plan) operation.Goal { return rebalance.New(statusOf(l), plan, nil) }
+	ofCopy := func(l leader, _ ft.Plan) operation.Goal {
+		return move.SwitchAlong(statusOf(l), []planner.Route{{Pair: "web", Guest: "web", From: "host-a", To: "host-c", Leaves: "host-b"}})
+	}
+	for name, tt := range map[string]struct {
+		goal       func(leader, ft.Plan) operation.Goal
+		isReplaced bool
+	}{
+		"a cancelled rebalance": {goal: ofPlan},
+		"a replaced rebalance":  {goal: ofPlan, isReplaced: true},
+		"a replaced switch":     {goal: ofCopy, isReplaced: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, plan := cluster()
+			s := statusOf(l)
+			o := operationtest.Submit(t, l, tt.goal(l, plan))
+			time.Sleep(time.Second)
+			if tt.isReplaced {
+				operationtest.Submit(t, l, &shutdown.Leave{Scope: operation.ScopeOfPairs(s, s.Pairs...), Host: "host-a", Within: time.Hour})
+			} else if err := o.Cancel(wire.OperationCancel{}); err != nil {
+				t.Fatal(err)
+			}
+			result := o.AwaitEnd()
+			update, err := l.WatchOperation(t.Context(), wire.OperationWatch{ID: o.ID})
+			displays := slices.DeleteFunc(update.Remarks, func(r wire.Remark) bool { return r.Kind != wire.RemarkProgress || r.View != nil })
+			if err != nil || len(displays) != 1 || result.State != wire.OperationCancelled {
+				t.Errorf("%s: got %d displays, %v and %s", name, len(displays), err, operation.JSON(result))
+			}
+		})
+	}
 }

@@ -31,7 +31,8 @@ type Leave struct {
 	Within time.Duration `json:"within"`
 
 	leavers map[string]*leaver // by pair
-	mover   move.Mover
+	// failures has a line for each guest that stays on the host, or has not got its protection back.
+	failures []string
 }
 
 // leaver is what a run has done for one guest.
@@ -39,7 +40,7 @@ type leaver struct {
 	operation.Guest
 	hasLeft bool
 	tried   []ft.HostID // tried has the destinations that are not tried again.
-	// whyStaying is the error of the best destination, which explains most.
+	// whyStaying is the guest's result unless it leaves. It has the error of the best destination, which explains most.
 	whyStaying error
 	// isPostponed is true if the guest cannot move yet, and is tried again in the next round.
 	isPostponed bool
@@ -66,8 +67,8 @@ func (g *Leave) Plan(ctx context.Context, l Leader, s *operation.State) (e opera
 	}
 	e.Stop = func(ctx context.Context, r *operation.Run) error { return r.StopGuests(ctx, g.Guests) }
 	e.Finish = func(ctx context.Context, r *operation.Run) error { return g.finish(ctx, l, r) }
-	for _, protectAgain := range g.mover.Steps(ctx, l, s, nil) {
-		e.Add(withoutEnding(protectAgain))
+	for _, step := range move.ProtectAgain(l, s) {
+		e.Add(g.withoutEnding(step))
 	}
 	obstacle := g.checkMayContinue(s)
 	if errors.Is(obstacle, errNoLeader) { // The status may not show the guests.
@@ -145,31 +146,32 @@ func (g *Leave) checkMayContinue(s *operation.State) error {
 	// A new leader may be elected only after the host has booted again, and must then leave its guests alone.
 	isShuttingDown := func(h ft.HostStatus) bool { return h.Name == g.Host && h.ShutsDown }
 	if g.timeLeft(s) <= 0 || s.IsResumed && !slices.ContainsFunc(s.Status.Hosts, isShuttingDown) {
-		return errors.New("the shutdown no longer waits for them")
+		return errors.New("the shutdown no longer waits for it")
 	}
 	return nil
 }
 
-// finish records where each guest is, and returns an error that names the guests whose moves have failed.
+// finish records where each guest is, and returns an error that names the guests that stay or are not protected again.
 func (g *Leave) finish(ctx context.Context, l Leader, r *operation.Run) error {
-	if obstacle := g.checkMayContinue(&r.State); obstacle != nil && len(g.remaining(&r.State)) > 0 {
-		sayGuestsStay(r.Log, g.Host, obstacle)
+	if obstacle := g.checkMayContinue(&r.State); obstacle != nil {
+		for _, p := range g.remaining(&r.State) {
+			guest := g.leavers[p.Name]
+			guest.whyStaying = cmp.Or(guest.whyStaying, fmt.Errorf("%s stays on %s: %w", guest.Name, g.Host, obstacle))
+		}
 	}
-	var failures []string
 	for _, held := range r.Held(g.Guests) {
 		switch guest := g.leavers[held.Pair]; {
 		case guest.whyStaying != nil && !guest.hasLeft:
-			err := fmt.Errorf("%s will shut down with %s: %w", held.Name, g.Host, guest.whyStaying)
-			r.RecordFailure(held, err)
-			failures = append(failures, err.Error())
+			r.RecordFailure(held, guest.whyStaying)
+			g.failures = append(g.failures, guest.whyStaying.Error())
 		case r.Result(held) == nil:
 			move.RecordPlace(ctx, l, r, held)
 		}
 	}
-	if len(failures) == 0 {
+	if len(g.failures) == 0 {
 		return nil
 	}
-	return errors.New(strings.Join(failures, "\n")) // The codes of the causes would make the host submit the goal again.
+	return errors.New(strings.Join(g.failures, "\n")) // The codes of the causes would make the host submit the goal again.
 }
 
 var errNoLeader = errors.New("the cluster has no leader")
@@ -189,10 +191,6 @@ func checkGuestsMayLeave(s ft.Status, host ft.HostID) error {
 		}
 	}
 	return nil
-}
-
-func sayGuestsStay(log operation.Log, host ft.HostID, why error) {
-	log.Say("the guests will shut down with %s: %v", host, why)
 }
 
 // guestsToMove returns the mirrored and COLO guests on a host that are meant to keep running.

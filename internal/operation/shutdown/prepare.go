@@ -116,7 +116,7 @@ func (d *departure) submit(ctx context.Context, r *operation.Run) error {
 	case len(pairs) == 0:
 		return nil
 	case obstacle != nil:
-		sayGuestsStay(d.log, d.host, obstacle)
+		d.log.Say("the guests will shut down with %s: %v", d.host, obstacle)
 		return nil
 	}
 	d.hasSubmitted = true

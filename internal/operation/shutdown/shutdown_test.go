@@ -103,7 +103,9 @@ func TestNoFurtherGuestMoves(t *testing.T) {
 			o := operationtest.Submit(t, l, goal)
 			time.Sleep(time.Second)
 			disturb(l, o)
-			if result := o.AwaitEnd(); l.Guest("web").Host != "host-b" || operationtest.ResultFor(result, "db") != "db is on host-a" {
+			result := o.AwaitEnd()
+			saysThatDBStays := strings.HasPrefix(operationtest.ResultFor(result, "db"), "db stays on host-a: ")
+			if l.Guest("web").Host != "host-b" || result.State != wire.OperationFailed || !saysThatDBStays {
 				t.Errorf("%s: %s after %v", name, operation.JSON(result), l.Changes)
 			}
 		})

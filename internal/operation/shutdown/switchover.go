@@ -41,7 +41,7 @@ func (g *Leave) switchover(l Leader, p ft.PairStatus) operation.Step {
 // checkReady returns an error if a guest cannot move to its first secondary now.
 func (g *Leave) checkReady(ctx context.Context, l Leader, s ft.Status, p ft.PairStatus) error {
 	// The snapshots come first, because waiting for a replica would be in vain.
-	if err := cmp.Or(g.mover.CheckSnapshots(ctx, l, p), move.MaySwitch(p)); err != nil {
+	if err := cmp.Or((&move.Mover{LeaveSnapshots: g.LeaveSnapshots}).CheckSnapshots(ctx, l, p), move.MaySwitch(p)); err != nil {
 		return err
 	}
 	if p.Protection.State != ft.ProtectionProtected {
@@ -57,7 +57,7 @@ func (g *Leave) checkReady(ctx context.Context, l Leader, s ft.Status, p ft.Pair
 func (g *Leave) postponeOrGiveUp(r *operation.Run, p ft.PairStatus, err error) {
 	guest := g.leavers[p.Name]
 	if len(guest.tried) == 0 {
-		guest.whyStaying = err
+		guest.whyStaying = fmt.Errorf("%s will shut down with %s: %w", guest.Name, g.Host, err)
 	}
 	hasWaited := guest.hasWaited()
 	guest.isPostponed = guest.shouldWait(r.Status, p, err, g.timeLeft(&r.State))
@@ -87,11 +87,13 @@ func watchSwitchover(l Leader, guest operation.Guest, view wire.FailoverView) op
 	}
 }
 
-// withoutEnding returns a step whose failure is reported, but does not end the operation.
-func withoutEnding(step operation.Step) operation.Step {
+// withoutEnding returns a step whose failure lets the other guests move, and fails the operation only at its end.
+func (g *Leave) withoutEnding(step operation.Step) operation.Step {
 	onFailure := step.OnFailure
 	step.OnFailure = func(r *operation.Run, err error) error {
-		r.Warn("%s has failed: %v", step.Name, onFailure(r, err))
+		failure := fmt.Sprintf("%s has failed: %v", step.Name, onFailure(r, err))
+		r.Warn("%s", failure) // The host may stop waiting before the operation has a result.
+		g.failures = append(g.failures, failure)
 		return nil
 	}
 	return step
