@@ -94,6 +94,7 @@ func (m *Mover) switchover(l Leader, move *Move, p ft.PairStatus, to ft.HostID) 
 		if err != nil {
 			return move.afterFailure(ctx, l, r, p, failedIn(v), err)
 		}
+		move.hasArrived = to == move.To // The leader may just have moved a single replica, and the guest has then followed it.
 		m.report(ctx, r, move, p, v)
 		return nil
 	}}
@@ -113,6 +114,7 @@ func (m *Mover) watchSwitchover(l Leader, move *Move, p ft.PairStatus, v wire.Fa
 		case failedIn(v) != nil:
 			return nil
 		case err == nil && f.Switch:
+			move.hasArrived = f.To == move.To
 			m.report(ctx, r, move, p, v)
 		}
 		return err
@@ -156,7 +158,6 @@ func (m *Mover) report(ctx context.Context, r *operation.Run, move *Move, p ft.P
 	line := fmt.Sprintf("%s %s on %s, after %v", p.Called(), verb, f.To, f.Ended.Sub(f.At).Round(100*time.Millisecond))
 	r.ShowResult(v, line)
 	r.Record(move.Guest, line)
-	move.hasArrived = f.To == move.To
 	m.unsettled = append(m.unsettled, p)
 	r.ForgetInterruption()
 	if !move.hasArrived {
