@@ -116,3 +116,15 @@ func TestNoRouteIsPlannedWhileReplicasRejoin(t *testing.T) {
 		}
 	})
 }
+
+func TestAGuestThatHasFollowedItsReplicaIsNotSwitchedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, goal := switchAlong(planner.Route{Pair: "web", Guest: "web", From: "host-a", To: "host-b"})()
+		l.Guest("web").Replicas = []ft.HostID{"host-d"} // The status does not show this yet.
+		err := operation.Local(l.Status, operation.Running, ft.AuditInfo{}, operation.Discard).Complete(t.Context(), goals.Planner(goal, l))
+		time.Sleep(time.Minute)
+		if err != nil || l.Guest("web").Host != "host-d" {
+			t.Errorf("got %v after %v", err, l.Changes)
+		}
+	})
+}
