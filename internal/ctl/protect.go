@@ -228,14 +228,7 @@ func (a *app) changedPerResult(show func(context.Context, wire.Remark) error) fu
 // confirmProtect shows the effect of a goal with one guest, and asks for confirmation. It returns nil if it has printed the result instead.
 // It does not do so for one of several guests, whose results the operation prints in order, except in a dry run.
 func (a *app) confirmProtect(ctx context.Context, cl Cluster, r *operation.Run, goal *protect.Protect, isOneOfSeveral bool) (*proposal, error) {
-	p, err := a.checkGoal(ctx, cl, goal)
-	// The answer confirms the deletions that the check has found, so the question must not be based on an older status.
-	if err == nil && goal.Spec.Count > 0 {
-		err = r.Refresh(ctx)
-	}
-	if err == nil {
-		err = p.show(ctx, cl, r)
-	}
+	p, err := a.propose(ctx, cl, r, goal)
 	if err != nil {
 		return nil, err
 	}

@@ -60,6 +60,12 @@ func (a *app) checkGoal(ctx context.Context, cl Cluster, goal operation.Goal) (_
 
 // show works out the effect, and prints its remarks.
 func (p *proposal) show(ctx context.Context, cl Cluster, r *operation.Run) (err error) {
+	// The operator's answer confirms the harms that the check has found, so the question must not be based on an older status.
+	if p.checked.HasHarms() {
+		if err := r.Refresh(ctx); err != nil {
+			return err
+		}
+	}
 	p.Effect, err = r.Plan(ctx, goals.Planner(p.goal, cl))
 	for _, remark := range p.Remarks {
 		err = cmp.Or(err, p.client.Show(ctx, remark))

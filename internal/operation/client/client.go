@@ -46,6 +46,9 @@ func (c Checked) And(other Checked) Checked {
 	return c
 }
 
+// HasHarms reports whether the goal would delete, overwrite or stop anything.
+func (c Checked) HasHarms() bool { return len(c.harms) > 0 }
+
 // Check returns the error with which the leader would refuse a goal. It changes nothing.
 func (c Client) Check(ctx context.Context, goal operation.Goal) (Checked, error) {
 	status, err := c.Cluster.Submit(api.DryRun(ctx), c.submission(goal))

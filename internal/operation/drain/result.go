@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
+	"ftagent/internal/operation/replicas"
 )
 
 // This file says what has stayed on the hosts.
@@ -40,11 +41,6 @@ func (d *Drainer) Finish(ctx context.Context, l Leader, r *operation.Run) error 
 	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: %s", name, d.Target, why), "ftctl explain "+text.Shell(name))
 }
 
-// NoPlaceError is the error for replicas that stay, because no other host can take them.
-type NoPlaceError struct{ error }
-
-func (n *NoPlaceError) Unwrap() error { return n.error }
-
 // checkRemaining returns an error if a plan leaves replicas or group members on the hosts. s is the cluster before the plan.
 func (d *Drainer) checkRemaining(plan ft.Plan, s ft.Snapshot) error {
 	if members := MembersStaying(plan, s.Groups, d.Hosts); len(members) > 0 { // Members serve clients, so this is the more serious error.
@@ -69,7 +65,7 @@ func (d *Drainer) checkRemaining(plan ft.Plan, s ft.Snapshot) error {
 		return nil
 	}
 	message := fmt.Sprintf("%s on %s: see NOT SOLVED above", phrase.CountOf(unplaced, "replica stays", "replicas stay"), d.Target)
-	return &NoPlaceError{exit.New(exit.Failed, message, "ftctl explain GUEST shows the reason for each host")}
+	return replicas.NoPlace(message, "ftctl explain GUEST shows the reason for each host")
 }
 
 // MemberStaying is a group member that a plan leaves on its host.

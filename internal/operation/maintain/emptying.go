@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/operation/drain"
 	"ftagent/internal/operation/move"
 	"ftagent/internal/operation/plans"
+	"ftagent/internal/operation/replicas"
 )
 
 // emptying returns the stages that close the hosts of a batch, move their guests away, and check that the hosts can be stopped.
@@ -104,7 +105,7 @@ func (t *turn) endDrain(ctx context.Context, d *drain.Drainer) error {
 	if failed, hasFailed := errors.AsType[*plans.FailedMovesError](err); hasFailed && failed.Why != "" { // The plan's progress was not shown.
 		err = fmt.Errorf("%w: %s", err, failed.Why)
 	}
-	switch noPlace, hasNoPlace := errors.AsType[*drain.NoPlaceError](err); {
+	switch noPlace, hasNoPlace := errors.AsType[*replicas.NoPlaceError](err); {
 	case err == nil && len(d.Unmoved) > 0:
 	case err == nil && d.KeptReplicas > 0:
 		t.Log("%s has only %s left, after %v", d.Target, phrase.Count(d.KeptReplicas, "replica"), Since(t.began))

@@ -16,10 +16,13 @@ import (
 	"ftagent/internal/operation/plans"
 )
 
-// NoPlaceError is the error for a guest whose replica no host can take.
+// NoPlaceError is the error for replicas that no host can take.
 type NoPlaceError struct{ error }
 
 func (e *NoPlaceError) Unwrap() error { return e.error }
+
+// NoPlace returns a NoPlaceError.
+func NoPlace(message, hint string) error { return &NoPlaceError{exit.New(exit.Failed, message, hint)} }
 
 // reportOne reports the result of ArrangeOne.
 func (w *Watch) reportOne(ctx context.Context, g *Guest) error {
@@ -56,7 +59,7 @@ func (w *Watch) reportOne(ctx context.Context, g *Guest) error {
 	message := fmt.Sprintf("%s cannot be protected: %s", cmp.Or(g.Request.Guest, r.Status.Called(pair)), why)
 	switch {
 	case p.State == ft.RequestUnplaced && g.placedOn == "":
-		return &NoPlaceError{exit.New(exit.Failed, message, remedy)}
+		return NoPlace(message, remedy)
 	case p.Open() && w.lastAttempt == nil:
 		return exit.New(exit.Unavailable, message, remedy)
 	}
