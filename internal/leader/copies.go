@@ -28,7 +28,7 @@ func (d *decision) recordCopies() {
 		if len(removed) == 0 && listsSameCopies(record, d.ownerships().guest(record.UUID, record.Pair)) {
 			continue
 		}
-		sighted := append(sightings(d.ownerships().copies[record.UUID]), removed...)
+		sighted := append(sightings(d.ownerships().copies(record.UUID)), removed...)
 		next, _ := record.Observe(sighted) // on an error, Observe returns the record unchanged
 		if !listsSameCopies(record, next) {
 			e.Sighted = append(e.Sighted, ledger.Sighted{UUID: record.UUID, Sightings: sighted})
@@ -62,7 +62,7 @@ func listsSameCopies(a, b ownership.Guest) bool {
 // guest is gone. The loss of the primary host's copy is included only if another host has a copy that the record does not list.
 func (d *decision) removedCopies(record ownership.Guest) (gone []ownership.Sighting) {
 	unlisted := func(s reportedInstance) bool { return !record.Lists(s.host.Host) }
-	if slices.ContainsFunc(d.ownerships().copies[record.UUID], unlisted) && !d.mayHaveCopy(record.PrimaryHost, record.UUID) {
+	if slices.ContainsFunc(d.ownerships().copies(record.UUID), unlisted) && !d.mayHaveCopy(record.PrimaryHost, record.UUID) {
 		gone = append(gone, ownership.Sighting{Host: record.PrimaryHost})
 	}
 	for _, h := range record.HostsWith(ownership.Stale, ownership.Behind) {
@@ -93,7 +93,7 @@ func (d *decision) mayStore(record *pairOwnership) bool {
 	case !guestRecord.Spec.Protected, record.LastKnown.ProtectionEnded(), guestRecord.Takeover != nil, guestRecord.PrimaryHost != record.Host, d.inRun(guestRecord.Pair), guestRecord.Check() != nil:
 		return false
 	}
-	copies := d.ownerships().copies[guestRecord.UUID]
+	copies := d.ownerships().copies(guestRecord.UUID)
 	copyOn := func(h ft.HostID) reportedInstance {
 		return findInstance(copies, ft.Instance{Host: h, UUID: guestRecord.UUID})
 	}

@@ -80,6 +80,9 @@ func (in Inputs) setDeletedApart(v *ft.View) {
 		gone[record.Pair] = true
 		v.Deleted = append(v.Deleted, g)
 	}
+	if len(gone) == 0 {
+		return
+	}
 	v.Snapshot.Pairs = slices.DeleteFunc(v.Snapshot.Pairs, func(p ft.Pair) bool { return gone[p.Name] })
 	v.Protected = slices.DeleteFunc(v.Protected, func(c ft.PairView) bool { return gone[c.Pair] })
 	v.Alarms = slices.DeleteFunc(v.Alarms, func(a ft.Alarm) bool { return gone[a.Pair] })

@@ -57,7 +57,7 @@ func (s reportedInstance) reportsDisks() bool {
 
 // targetDiskChanges returns how the guest's disks differ from those of the failover target.
 func (a *Assessment) targetDiskChanges() ft.DiskChanges {
-	return diskChanges(a.record.LastKnown.Disks, a.primary, a.instances).For(a.target.metadata())
+	return diskChanges(a.record.LastKnown.Disks, a.primary, a.instances).For(*a.target.metadata())
 }
 
 // disksLeftOut returns the disks that the guest must start without on the target, because they were detached or the replica does not
@@ -105,7 +105,7 @@ func (c *pairMaker) checkDisks(protection ft.PairProtection, primary, secondary 
 	if secondary != nil {
 		reference, replicaHost = *secondary, secondary.host.Host
 	}
-	changes := diskChanges(c.record.LastKnown.Disks, primary, []reportedInstance{reference}).For(reference.metadata())
+	changes := diskChanges(c.record.LastKnown.Disks, primary, []reportedInstance{reference}).For(*reference.metadata())
 	switch {
 	case protection.State == ft.ProtectionDegraded:
 	case len(changes.Added) > 0:

@@ -48,7 +48,7 @@ type swappedRoles struct{ guest, replica reportedInstance }
 
 // rolesInSwitchover returns the roles of the two instances, and true, if the guest is in a switchover and has no other problem.
 func (a *Assessment) rolesInSwitchover() (swappedRoles, bool) {
-	record, f := a.record, recentSwitchover(a.now, a.record.FailoverRecord)
+	record, f := a.record, recentSwitchover(a.now, *a.record.FailoverRecord)
 	if f == nil || a.pairInView == nil || a.isReplicatedPair() {
 		return swappedRoles{}, false
 	}
@@ -116,7 +116,7 @@ func (r swappedRoles) shownIn(v ft.View, f ft.Failover) ft.View {
 // mayBePausedBySwitchover reports whether the guest may be paused only because of its switchover, in which it becomes the primary before it is
 // resumed.
 func (c *statusBuilder) mayBePausedBySwitchover() bool {
-	return recentSwitchover(c.assessment.now, c.assessment.record.FailoverRecord) != nil && c.domain.hasEveryWrite()
+	return recentSwitchover(c.assessment.now, *c.assessment.record.FailoverRecord) != nil && c.domain.hasEveryWrite()
 }
 
 // hasEveryWrite reports whether the instance's host currently reports it as complete and healthy, as either a primary or a

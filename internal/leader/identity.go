@@ -65,7 +65,7 @@ const splitBrainDelay = 2 * time.Second
 
 // findSplitBrain raises an alarm for each guest that runs on several hosts, in a pair or not.
 func (d *decision) findSplitBrain() {
-	firstHost, furtherHosts := map[string]*ft.HostView{}, map[string][]*ft.HostView{}
+	firstHost, furtherHosts := make(map[string]*ft.HostView, len(d.view.Snapshot.Pairs)), map[string][]*ft.HostView{}
 	for i := range d.view.Hosts {
 		hv := &d.view.Hosts[i]
 		if !isReporting(hv) {

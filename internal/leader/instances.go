@@ -21,10 +21,16 @@ type reportedInstance struct {
 // notReported stands for a domain that no host has reported. It has no host, and a guest whose fields are all zero.
 var notReported = reportedInstance{guest: &ft.Guest{}}
 
+// noReplication and noHealth stand for the parts that a domain's report does not have.
+var (
+	noReplication ft.Replication
+	noHealth      ft.ReplicationHealth
+)
+
 // state returns the replication state of an instance of a mirrored guest or COLO pair, according to both its metadata and the
 // ledger. It does not check whether a suspension has expired.
 func (s reportedInstance) state(record *pairOwnership) ft.ReplicationState {
-	return ft.StateOf(ft.Ruling{Record: record.FailoverRecord, Stale: s.staleIn(record.ownership)}, *s.guest.Pair, s.guest.Observed(s.host.Host, time.Time{}))
+	return ft.StateOf(ft.Ruling{Record: *record.FailoverRecord, Stale: s.staleIn(record.ownership)}, *s.guest.Pair, s.guest.Observed(s.host.Host, time.Time{}))
 }
 
 // isSuperseded reports whether the instance is a primary whose state is ft.Superseded. It costs much less than state.
@@ -42,20 +48,21 @@ func (s reportedInstance) has(t ft.Trait) bool { return s.guest.Pair.Mechanism.H
 func (s reportedInstance) isReported() bool { return s.host != nil }
 
 // metadata returns the replication part of the instance's metadata. It returns the zero value if the domain has no metadata, or
-// if hand-written metadata omit that part.
-func (s reportedInstance) metadata() ft.Replication {
+// if hand-written metadata omit that part. The caller must not modify the result.
+func (s reportedInstance) metadata() *ft.Replication {
 	if metadata := s.guest.Pair; metadata != nil && metadata.Replication != nil {
-		return *metadata.Replication
+		return metadata.Replication
 	}
-	return ft.Replication{}
+	return &noReplication
 }
 
 // health returns the replication health that the host obtained from the instance's QEMU, or the zero value if there is none.
-func (s reportedInstance) health() ft.ReplicationHealth {
+// The caller must not modify the result.
+func (s reportedInstance) health() *ft.ReplicationHealth {
 	if s.guest.Health == nil {
-		return ft.ReplicationHealth{}
+		return &noHealth
 	}
-	return *s.guest.Health
+	return s.guest.Health
 }
 
 func (s reportedInstance) generation() int { return generationOf(s.guest) }
@@ -145,7 +152,9 @@ func allDomains(v *ft.View) iter.Seq[reportedInstance] {
 }
 
 // pairInstances returns the reported instances of a pair of any kind.
-func (d *decision) pairInstances(pair string) []reportedInstance { return d.ownerships().pairs[pair] }
+func (d *decision) pairInstances(pair string) []reportedInstance {
+	return d.ownerships().instances(pair)
+}
 
 // instances returns the reported instances of a pair that belong to a mirrored guest or a COLO pair.
 func (d *decision) instances(pair string) []reportedInstance {

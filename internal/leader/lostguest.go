@@ -135,7 +135,7 @@ func (d *decision) isUsable(record ownership.Guest, s reportedInstance) bool {
 	case !record.Spec.Protected && !d.isKeptAsLastResort(record, s), s.isRetired(&d.state.Ledger): // an operator has already abandoned this copy
 		return false
 	}
-	pair := &pairOwnership{d.state.Ledger.FailoverRecord(record.Pair), record}
+	pair := &pairOwnership{d.ownerships().failoverRecord(record.Pair), record}
 	state := s.state(pair)
 	if state.CanTakeOver() || state == ft.ReplicaUnconfirmed {
 		return true

@@ -147,7 +147,7 @@ func (d *decision) switchoverToLink(a *Assessment) (ft.Failover, error) {
 // checkMayLeaveLostLink returns an error if the leader must leave a guest with a lost link where it is, whatever its replicas' hosts
 // could offer.
 func (d *decision) checkMayLeaveLostLink(a *Assessment) error {
-	guest, last := a.primary.guest, lastUnrequestedSwitchover(a.record.FailoverRecord)
+	guest, last := a.primary.guest, lastUnrequestedSwitchover(*a.record.FailoverRecord)
 	switch {
 	case d.pauseText() != "":
 		return errors.New("the cluster is paused")
@@ -165,7 +165,7 @@ func (d *decision) checkMayLeaveLostLink(a *Assessment) error {
 	if task := ledger.TaskHolding(d.state.Ledger.Tasks, guest.UUID); task != nil && task.By != ft.AutoBy {
 		return fmt.Errorf("operation %s (%s) is running", task.ID, task.Text)
 	}
-	return d.checkFailbackGuest(a.record.FailoverRecord)
+	return d.checkFailbackGuest(*a.record.FailoverRecord)
 }
 
 // checkGivesLink returns nil if a replica's host accepts the guest, and the guest's clients would reach it there on all networks.
@@ -181,7 +181,7 @@ func (d *decision) checkGivesLink(a *Assessment, replica reportedInstance) error
 	case address.IsUnchecked(to):
 		return fmt.Errorf("its address hook has not passed its check on %s", to)
 	}
-	last := lastUnrequestedSwitchover(a.record.FailoverRecord)
+	last := lastUnrequestedSwitchover(*a.record.FailoverRecord)
 	if last != nil && last.Phase == ft.FailoverDone && d.ago(last.Ended) < linkMoveMemory {
 		return d.checkLinksUpFor(replica, linkProvenAgainAfter)
 	}

@@ -29,7 +29,7 @@ func Namesakes(v *ft.View, guest ft.Pair) []ft.Namesake {
 
 // findNamesakes sets Namesakes in each pair. It indexes the pairs, because there are fewer of them than domains.
 func findNamesakes(v *ft.View, pairs []ft.Pair) {
-	byName := map[string][]*ft.Pair{}
+	byName := make(map[string][]*ft.Pair, len(pairs))
 	for i := range pairs {
 		p := &pairs[i]
 		p.Namesakes = nil

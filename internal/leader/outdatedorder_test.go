@@ -12,7 +12,7 @@ func TestTheReplicaThatTheLedgerHasKeptLacksTheFewestWrites(t *testing.T) {
 	replica := func(generation int) reportedInstance {
 		return reportedInstance{guest: &ft.Guest{Pair: &ft.PairMetadata{Role: ft.RoleSecondary, Replication: &ft.Replication{Generation: generation}}}}
 	}
-	a := &Assessment{record: &pairOwnership{FailoverRecord: ft.FailoverRecord{Replicas: 2, OutdatedUpTo: 2, Kept: []int{1}}}}
+	a := &Assessment{record: &pairOwnership{FailoverRecord: &ft.FailoverRecord{Replicas: 2, OutdatedUpTo: 2, Kept: []int{1}}}}
 	if kept, left := replica(1), replica(2); a.compareOutdatings(kept, left) <= 0 || a.compareOutdatings(left, kept) >= 0 {
 		t.Error("the replica that the guest has left is preferred, or counts as equal")
 	}
@@ -62,7 +62,7 @@ func TestAnOldPrimaryIsAsNewAsItsFailover(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.record.OutdatedUpTo = 103
 			tt.primary.State = ft.ProtectionUnprotected
-			a := &Assessment{record: &pairOwnership{FailoverRecord: tt.record}}
+			a := &Assessment{record: &pairOwnership{FailoverRecord: &tt.record}}
 			primary := copyOn("host-a", tt.primary)
 			if got := a.record.outdatedBy(primary); !got.Equal(tt.want) {
 				t.Errorf("outdated at %v, want %v", got, tt.want)

@@ -17,19 +17,31 @@ import (
 //
 // The index is immutable once it is built, because all users of a view share it.
 type ownerships struct {
-	ledger  *ledger.Ledger
-	hosts   []ft.HostView
-	copies  map[string][]reportedInstance // by UUID, the domains with the metadata of a mirrored or COLO guest
-	guests  map[string]*ownership.Guest   // by UUID, the ownership records of the guests in copies
-	pairs   map[string][]reportedInstance // by name, the instances of pairs of every kind
-	records map[string]*pairOwnership     // by name, the records of the pairs in pairs
-	stale   []staleCopy                   // see staleCopies
+	ledger *ledger.Ledger
+	hosts  []ft.HostView
+	guests map[string]*indexedGuest // by UUID, the mirrored and COLO guests that have a reported copy
+	pairs  map[string]*indexedPair  // by name, the pairs of every kind that have a reported instance
+	names  []string                 // the keys of pairs, sorted
+	stale  []staleCopy              // see staleCopies
+}
+
+// indexedGuest is a guest's ownership record with the domains that have its metadata.
+type indexedGuest struct {
+	record       ownership.Guest
+	copies       []reportedInstance
+	ownsPairName bool // no other guest has the failover record with the name of this guest's pair
+}
+
+// indexedPair is a pair's records with its reported instances.
+type indexedPair struct {
+	record    pairOwnership
+	instances []reportedInstance
 }
 
 // pairOwnership combines the ledger's two records of a protected guest: the failover record, which is stored under the pair's
-// name, and the ownership record, which is stored under the guest's UUID.
+// name, and the ownership record, which is stored under the guest's UUID. It points into the ledger, which must not be modified.
 type pairOwnership struct {
-	ft.FailoverRecord
+	*ft.FailoverRecord
 	ownership ownership.Guest
 }
 
@@ -39,48 +51,57 @@ func newOwnerships(l *ledger.Ledger, hosts []ft.HostView) *ownerships {
 	for i := range hosts {
 		size += len(hosts[i].Guests) / 2 // Most guests have two domains.
 	}
-	c := &ownerships{
-		ledger: l, hosts: hosts, copies: make(map[string][]reportedInstance, size), guests: make(map[string]*ownership.Guest, size),
-		pairs: make(map[string][]reportedInstance, size), records: make(map[string]*pairOwnership, size),
-	}
+	c := &ownerships{ledger: l, hosts: hosts, guests: make(map[string]*indexedGuest, size), pairs: make(map[string]*indexedPair, size)}
 	domains := allDomains(&ft.View{Hosts: hosts})
 	for s := range domains {
-		if isCopy(s.guest) {
-			addInstance(c.copies, s.guest.UUID, s)
+		if !isCopy(s.guest) {
+			continue
 		}
+		guest := c.guests[s.guest.UUID]
+		if guest == nil {
+			guest = &indexedGuest{copies: make([]reportedInstance, 0, 2)}
+			c.guests[s.guest.UUID] = guest
+		}
+		guest.copies = append(guest.copies, s)
 	}
 	for s := range domains {
 		if isCopy(s.guest) {
 			c.addCopy(s)
 		} else if metadata := s.guest.Pair; metadata != nil && !isOfNewerVersion(metadata) && metadata.Name != "" {
-			addInstance(c.pairs, metadata.Name, s)
+			c.addInstance(metadata.Name, s)
 		}
 	}
-	for name := range c.pairs {
-		c.records[name] = c.findRecord(name)
+	slices.Sort(c.names)
+	for _, name := range c.names { // The ledger's records have this order too, so each search finds them in the CPU's cache.
+		pair := c.pairs[name]
+		pair.record = c.findRecord(name, pair.instances)
 	}
 	slices.SortStableFunc(c.stale, func(a, b staleCopy) int { return cmp.Compare(a.guest.UUID, b.guest.UUID) })
 	return c
 }
 
-func addInstance(index map[string][]reportedInstance, key string, s reportedInstance) {
-	all := index[key]
-	if all == nil {
-		all = make([]reportedInstance, 0, 2)
+func (c *ownerships) addInstance(name string, s reportedInstance) {
+	pair := c.pairs[name]
+	if pair == nil {
+		pair = &indexedPair{instances: make([]reportedInstance, 0, 2)}
+		c.pairs[name] = pair
+		c.names = append(c.names, name)
 	}
-	index[key] = append(all, s)
+	pair.instances = append(pair.instances, s)
 }
 
 // addCopy adds a copy of a mirrored or COLO guest to its pair, and to the stale copies if it is one.
 func (c *ownerships) addCopy(s reportedInstance) {
-	record := c.guests[s.guest.UUID]
-	if record == nil {
-		record = new(c.guestOf(s))
-		c.guests[s.guest.UUID] = record
+	guest := c.guests[s.guest.UUID]
+	record := &guest.record
+	if s == guest.copies[0] {
+		*record = c.ledger.Guest(s.guest.UUID, s.guest.Pair.Name, sightings(guest.copies))
+		recordedUUID := c.failoverRecord(record.Pair).UUID
+		guest.ownsPairName = recordedUUID == record.UUID || recordedUUID == ""
 	}
-	isPaired := c.isPaired(s, record)
+	isPaired := c.isPaired(s, guest)
 	if isPaired {
-		addInstance(c.pairs, record.Pair, s)
+		c.addInstance(record.Pair, s)
 	}
 	if s.staleIn(*record) || s.storedState().Outdated() {
 		c.stale = append(c.stale, staleCopy{s, *record, isPaired})
@@ -120,29 +141,53 @@ func isCopy(g *ft.Guest) bool { return isMirroredOrCOLO(g) && g.Pair.Role != ft.
 
 // guest returns the ownership record of a guest. pair is the name in the guest's metadata.
 func (c *ownerships) guest(uuid, pair string) ownership.Guest {
-	if record := c.guests[uuid]; record != nil {
-		return *record
+	if guest := c.guests[uuid]; guest != nil {
+		return guest.record
 	}
-	return c.ledger.Guest(uuid, pair, sightings(c.copies[uuid]))
+	return c.ledger.Guest(uuid, pair, sightings(nil))
 }
 
 func (c *ownerships) guestOf(s reportedInstance) ownership.Guest {
 	return c.guest(s.guest.UUID, s.guest.Pair.Name)
 }
 
-func (c *ownerships) record(pair string) *pairOwnership {
-	if record := c.records[pair]; record != nil {
-		return record
+// copies returns the reported domains with the metadata of a mirrored or COLO guest.
+func (c *ownerships) copies(uuid string) []reportedInstance {
+	if guest := c.guests[uuid]; guest != nil {
+		return guest.copies
 	}
-	return c.findRecord(pair)
+	return nil
+}
+
+// instances returns the reported instances of a pair of any kind.
+func (c *ownerships) instances(name string) []reportedInstance {
+	if pair := c.pairs[name]; pair != nil {
+		return pair.instances
+	}
+	return nil
+}
+
+func (c *ownerships) record(name string) *pairOwnership {
+	if pair := c.pairs[name]; pair != nil {
+		return &pair.record
+	}
+	return new(c.findRecord(name, nil))
+}
+
+// failoverRecord is Ledger.FailoverRecord without a copy of the record.
+func (c *ownerships) failoverRecord(pair string) *ft.FailoverRecord {
+	if i, exists := ft.FailoverRecordIndex(c.ledger.FailoverRecords, pair); exists {
+		return &c.ledger.FailoverRecords[i]
+	}
+	return &ft.FailoverRecord{Pair: pair}
 }
 
 // findRecord returns the records of a pair. If no reported instance has the UUID that the ledger stores for the pair, the ownership
 // record is that of the reported guest.
-func (c *ownerships) findRecord(pair string) *pairOwnership {
-	record := &pairOwnership{FailoverRecord: c.ledger.FailoverRecord(pair)}
+func (c *ownerships) findRecord(pair string, instances []reportedInstance) pairOwnership {
+	record := pairOwnership{FailoverRecord: c.failoverRecord(pair)}
 	var chosen reportedInstance
-	for _, s := range c.pairs[pair] {
+	for _, s := range instances {
 		switch {
 		case !isCopy(s.guest):
 			return record
@@ -164,15 +209,11 @@ func (c *ownerships) findRecord(pair string) *pairOwnership {
 
 // isPaired reports whether a copy belongs to the pair of its ownership record. The copies of an unprotected guest form a pair only
 // until its host has removed the metadata. A copy never joins the pair of another guest with the same name.
-func (c *ownerships) isPaired(s reportedInstance, record *ownership.Guest) bool {
+func (c *ownerships) isPaired(s reportedInstance, guest *indexedGuest) bool {
+	record, ownsPairName := &guest.record, guest.ownsPairName
 	if record.Pair == "" || isOfNewerVersion(s.guest.Pair) {
 		return false
 	}
-	recordedUUID := ""
-	if i, exists := ft.FailoverRecordIndex(c.ledger.FailoverRecords, record.Pair); exists { // This avoids a copy of the record.
-		recordedUUID = c.ledger.FailoverRecords[i].UUID
-	}
-	ownsPairName := recordedUUID == record.UUID || recordedUUID == ""
 	switch {
 	case record.Spec.Protected && ownsPairName:
 		return true
@@ -217,7 +258,7 @@ func isOfNewerVersion(metadata *ft.PairMetadata) bool {
 // notReported.
 func (c *ownerships) currentPrimary(record ownership.Guest) reportedInstance {
 	primary := notReported
-	for _, s := range c.copies[record.UUID] {
+	for _, s := range c.copies(record.UUID) {
 		if isPrimary(s.guest) && !s.staleIn(record) {
 			primary = likelierOf(primary, s)
 		}

@@ -3,7 +3,6 @@ package leader
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -19,27 +18,28 @@ import (
 // them. An instance in the last report of an unreachable host still counts, unless a live host reports the same guest.
 func buildPairs(in Inputs, index *ownerships) (pairs []ft.Pair, pairViews []ft.PairView, alarms []ft.Alarm) {
 	hosts := index.hosts
-	instances := maps.Clone(index.pairs)
+	names := slices.Clone(index.names)
 	alarms = slices.Concat(guestAlarms(hosts), staleCopyAlarms(index), missingMetadataAlarms(index))
 	// A pair without any reported instance is kept if its guest may be lost, or has only lost its metadata.
 	for i := range in.Records {
 		failoverRecord := &in.Records[i]
-		if instances[failoverRecord.Pair] != nil {
+		if index.pairs[failoverRecord.Pair] != nil {
 			continue
 		}
 		var noInstances []reportedInstance
 		if in.mayBeLost(*failoverRecord) || guestNeedingMetadata(in.Now, hosts, index.record(failoverRecord.Pair), noInstances) != nil {
-			instances[failoverRecord.Pair] = []reportedInstance{} // only the key matters, so that the loop below builds the pair
+			names = append(names, failoverRecord.Pair)
 		}
 	}
+	slices.Sort(names)
 	unseenReason := "" // why a secondary that is not seen may still exist
 	if someUnreported(hosts) {
 		unseenReason = "its secondary is not on any host that has reported to this leader"
 	}
-	pairs, pairViews = slices.Grow(pairs, len(instances)), slices.Grow(pairViews, len(instances))
-	for _, name := range slices.Sorted(maps.Keys(instances)) {
+	pairs, pairViews = slices.Grow(pairs, len(names)), slices.Grow(pairViews, len(names))
+	for _, name := range names {
 		var p ft.Pair
-		all, record := instances[name], index.record(name)
+		all, record := index.instances(name), index.record(name)
 		if areAllSameGuest(all) { // also true if there are no instances
 			maker := pairMaker{&in, hosts, name, record, secondaryMoveInProgress(in.Run, name)}
 			made, view, pairAlarms := maker.build(all)
@@ -47,7 +47,7 @@ func buildPairs(in Inputs, index *ownerships) (pairs []ft.Pair, pairViews []ft.P
 			pairViews = append(pairViews, view)
 			alarms = append(alarms, pairAlarms...)
 		} else {
-			current, oldPrimaryAlarms := withoutOldPrimaries(name, all, record.FailoverRecord)
+			current, oldPrimaryAlarms := withoutOldPrimaries(name, all, *record.FailoverRecord)
 			p = buildReplicatedPair(name, current, in.Run)
 			alarms = append(alarms, oldPrimaryAlarms...)
 			if len(p.Secondaries) == 0 {

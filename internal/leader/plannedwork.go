@@ -247,5 +247,5 @@ func (c *statusBuilder) isResyncingAfterSwitchover() bool {
 		return false
 	}
 	m, run := c.recentMove()
-	return c.isReprotectedByLeader() || c.lacksOnlyReplicaOf(m, run) || recentSwitchover(c.decision.now, record.FailoverRecord) != nil
+	return c.isReprotectedByLeader() || c.lacksOnlyReplicaOf(m, run) || recentSwitchover(c.decision.now, *record.FailoverRecord) != nil
 }

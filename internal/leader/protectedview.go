@@ -62,7 +62,7 @@ func (c *pairMaker) build(all []reportedInstance) (ft.Pair, ft.PairView, []ft.Al
 	view.Protection.Wanted = p.Replicas
 	p.Lagging = planner.Lagging(&p, &view.Protection)
 	view.Protection.LibvirtSnapshots, view.Protection.SnapshotsElsewhere = libvirtSnapshotsOf(all, primary)
-	view.Protection.DiskFails = hasFailingDisk(c.record.FailoverRecord, primary)
+	view.Protection.DiskFails = hasFailingDisk(*c.record.FailoverRecord, primary)
 	view.Protection.DefinitionChanges = offlineChangesText(c.record, all)
 	if p.Off != nil {
 		view.Protection.Generation = findInstance(all, *p.Off).generation()
@@ -74,7 +74,7 @@ func (c *pairMaker) build(all []reportedInstance) (ft.Pair, ft.PairView, []ft.Al
 	view.Protection.Hosts = c.record.Hosts
 	c.recordRelay(&p, &view, primary)
 	c.recordSwitchover(&p, &view.Protection, primary)
-	var metadata ft.Replication
+	metadata := &noReplication
 	if primary != nil {
 		metadata = primary.metadata()
 		view.Protection.RestartAfter = metadata.DiskGiB > 0
@@ -382,7 +382,7 @@ func (c *pairMaker) reportedProtection(p ft.Pair, primary, secondary *reportedIn
 	out.Generation = primary.generation()
 	observed := primary.guest.Observed(primary.host.Host, time.Time{})
 	observed.Successor = c.move != nil || secondary != nil
-	out.State = ft.ProtectionOf(c.record.FailoverRecord, *primary.guest.Pair, observed)
+	out.State = ft.ProtectionOf(*c.record.FailoverRecord, *primary.guest.Pair, observed)
 	if health := primary.guest.Health; health != nil && health.Protection != out.State { // the ledger or the metadata are newer than the reported health
 		out.Reason = cmp.Or(health.Reason, "its "+phrase.Secondary(p.Mechanism)+" is outdated")
 		if primary.has(ft.DiskReplica) && health.Mode == "secondary" { // the reported reason is from when the instance was the replica

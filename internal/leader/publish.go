@@ -62,9 +62,11 @@ type publisher struct {
 }
 
 func newPublisher(s *ft.Status, d *decision) *publisher {
+	size := len(s.Pairs)
 	b := &publisher{
-		decision: d, status: s, hosts: s.HostsByName(), domains: s.DomainsByHost(), views: map[string]*ft.PairView{}, byUUID: map[string][]reportedInstance{},
-		orders: map[string]*ft.OrderStatus{}, moves: map[string]int{}, isListed: map[string]bool{}, blockedByRelay: map[ft.HostID][]string{},
+		decision: d, status: s, hosts: s.HostsByName(), domains: s.DomainsByHost(),
+		views: make(map[string]*ft.PairView, size), byUUID: make(map[string][]reportedInstance, size), isListed: make(map[string]bool, size),
+		orders: map[string]*ft.OrderStatus{}, moves: map[string]int{}, blockedByRelay: map[ft.HostID][]string{},
 	}
 	for i := range d.view.Protected {
 		b.views[d.view.Protected[i].Pair] = &d.view.Protected[i]

@@ -55,10 +55,10 @@ func (c *statusBuilder) hasSecondary() bool {
 // decides nothing.
 func (d *decision) recovery(a *Assessment) ft.RecoveryStatus {
 	if record := a.record; record.FailoverInProgress() {
-		if why := d.state.Trouble(record.FailoverRecord); why != "" {
+		if why := d.state.Trouble(*record.FailoverRecord); why != "" {
 			return ft.RecoveryStatus{Recovery: ft.RecoveryBlocked, Detail: fmt.Sprintf("it cannot start on %s yet: %s", record.Failover.To, why)}
 		}
-		waitsFor := d.state.Attempt(record.FailoverRecord).WaitReason
+		waitsFor := d.state.Attempt(*record.FailoverRecord).WaitReason
 		return ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: cmp.Or(waitsFor, "it is being started on "+string(record.Failover.To))}
 	}
 	verdict := a.verdict()

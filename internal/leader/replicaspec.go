@@ -72,7 +72,7 @@ func (d *decision) unprotect(pair string) ([]ledger.Entry, error) {
 // lostReplicas returns the hosts that the record lists, and that are known not to have the guest's data.
 func (d *decision) lostReplicas(record ownership.Guest) (lost []ft.HostID) {
 	for _, host := range record.HostsWith(ownership.Behind, ownership.Current, ownership.MaybePrimary) {
-		reported := findInstance(d.ownerships().copies[record.UUID], ft.Instance{Host: host, UUID: record.UUID})
+		reported := findInstance(d.ownerships().copies(record.UUID), ft.Instance{Host: host, UUID: record.UUID})
 		hasOldDisks := !record.On(host).IsCurrent() && isReporting(reported.host) && reported.staleIn(record)
 		if hasOldDisks || !d.mayHaveCopy(host, record.UUID) {
 			lost = append(lost, host)
@@ -94,7 +94,7 @@ func (d *decision) mayHaveCopy(host ft.HostID, uuid string) bool {
 // there is none, or if the reports show that the guest has stayed on its primary host.
 func (d *decision) mayHaveMovedTo(record ownership.Guest) ft.HostID {
 	domainOn := func(h ft.HostID) *ft.Guest {
-		return findInstance(d.ownerships().copies[record.UUID], ft.Instance{Host: h, UUID: record.UUID}).guest
+		return findInstance(d.ownerships().copies(record.UUID), ft.Instance{Host: h, UUID: record.UUID}).guest
 	}
 	for _, maybePrimary := range record.HostsWith(ownership.MaybePrimary) {
 		neitherReports := !isReporting(d.view.Host(maybePrimary)) && !isReporting(d.view.Host(record.PrimaryHost))
@@ -130,12 +130,12 @@ func (d *decision) unsetMetadata() {
 	before, index := d.state.Unsetting, d.ownerships()
 	d.state.Unsetting = map[string]time.Time{}
 	due := map[string]reportedInstance{}
-	for uuid, copies := range index.copies {
-		record := index.guestOf(copies[0])
+	for uuid, guest := range index.guests {
+		record := &guest.record
 		if record.Spec.Protected || record.Takeover != nil || !d.view.Majority {
 			continue
 		}
-		primary := index.currentPrimary(record)
+		primary := index.currentPrimary(*record)
 		if !primary.isReported() || !isReporting(primary.host) {
 			continue
 		}

@@ -88,8 +88,8 @@ func (a *Assessment) judgeReplicated() (verdict Verdict) {
 		Pair: p.Name, Domain: p.FirstSecondary().Domain, UUID: p.FirstSecondary().UUID, From: from, To: p.FirstSecondary().Host,
 		Generation: record.OutdatedUpTo + 1, RecordRevision: record.Revision, Replicated: true,
 	}
-	verdict.Safety = safetyBy(checkStandby(s, v, p, record.FailoverRecord), checkNotServing(a.now, s, p, fromView))
-	verdict.ForceReason = earlierPromotionFailure(record.FailoverRecord)
+	verdict.Safety = safetyBy(checkStandby(s, v, p, *record.FailoverRecord), checkNotServing(a.now, s, p, fromView))
+	verdict.ForceReason = earlierPromotionFailure(*record.FailoverRecord)
 	if verdict.ForceReason == "" {
 		known := certaintyOf(s, from, fromView)
 		verdict.ForceReason, verdict.MayBeOn = known.riskText(from), known == hostSilent

@@ -18,7 +18,7 @@ func TestEachCrashIsOneEvent(t *testing.T) {
 		{was: ft.RemedyNone, next: ft.RemedyGivenUp, want: "will not be restarted again"},
 		{was: ft.RemedyGivenUp, next: ft.RemedyGivenUp},
 	} {
-		record := &pairOwnership{}
+		record := &pairOwnership{FailoverRecord: &ft.FailoverRecord{}}
 		record.LastKnown.Crashes.Remedy = test.was
 		got := restartEvents(record, &reportedInstance{host: &ft.HostView{}, guest: &ft.Guest{Pair: &ft.PairMetadata{Name: "web"}}}, ft.Crashes{Remedy: test.next, Restarts: 1})
 		if len(got) != min(len(test.want), 1) || len(got) == 1 && !strings.Contains(got[0].Text, test.want) {

@@ -13,7 +13,7 @@ func TestAGuestThatItsAgentHasPausedIsStillToBeProtected(t *testing.T) {
 	outdated := reportedInstance{guest: w.newest("host-e")}
 	for stop, want := range map[ft.Stop]bool{ft.StopNone: true, ft.StopPaused: false} {
 		guest := reportedInstance{guest: &ft.Guest{State: ft.GuestPaused, Stopped: stop}}
-		if got := provesProtection(&pairOwnership{}, guest, outdated); got != want {
+		if got := provesProtection(&pairOwnership{FailoverRecord: &ft.FailoverRecord{}}, guest, outdated); got != want {
 			t.Errorf("paused by its owner: %t; got %t, want %t", stop == ft.StopPaused, got, want)
 		}
 	}

@@ -319,7 +319,7 @@ func missingMetadataAlarms(index *ownerships) (all []ft.Alarm) {
 		if s.guest.Pair != nil || s.guest.State != ft.GuestRunning {
 			continue
 		}
-		copies := index.copies[s.guest.UUID]
+		copies := index.copies(s.guest.UUID)
 		if !isReporting(s.host) || len(copies) == 0 {
 			continue
 		}

@@ -52,7 +52,7 @@ func TestTheLastKnownStateSaysWhetherAGuestStoppedWithItsHost(t *testing.T) {
 		{"after the next boot", []report{running, offInShutdown, running, off}, false},
 	} {
 		d := &decision{view: &ft.View{}}
-		record := &pairOwnership{}
+		record := &pairOwnership{FailoverRecord: &ft.FailoverRecord{}}
 		for _, r := range test.reports {
 			guest := reportedInstance{host: &ft.HostView{Host: "host-a", ShutsDown: r.shutsDown}, guest: &ft.Guest{State: r.state}}
 			record.LastKnown = d.nextLastKnown(record, &guest, true)

@@ -80,7 +80,7 @@ func (c *statusBuilder) keepsReplica(host ft.HostID) bool {
 	if c.isHostLost(host) || c.protection.DefinitionChanges != "" {
 		return false
 	}
-	f := recentSwitchover(c.decision.now, c.assessment.record.FailoverRecord)
+	f := recentSwitchover(c.decision.now, *c.assessment.record.FailoverRecord)
 	if c.assessment.record.FailoverInProgress() || f != nil && f.From == host { // the two hosts report their new roles at different moments
 		return true
 	}

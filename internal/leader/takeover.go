@@ -48,7 +48,7 @@ func (a *Assessment) hasRefused(host ft.HostID) bool {
 // better, so two results can be compared with slices.Compare.
 func (a *Assessment) targetRank(s reportedInstance) []int {
 	host := s.host.Host
-	missingDisks := diskChanges(a.record.LastKnown.Disks, a.primary, a.instances).For(s.metadata()).Added
+	missingDisks := diskChanges(a.record.LastKnown.Disks, a.primary, a.instances).For(*s.metadata()).Added
 	takesGuests := whyClosed(hostByName(a.view, host), host) == ""
 	isFirstReplica := a.pairInView != nil && len(a.pairInView.Secondaries) > 0 && a.pairInView.FirstSecondary().Host == host
 	return []int{
