@@ -61,7 +61,7 @@ lint: ## check formatting and run go vet, the linters and the language rules, wi
 	packaging/lint/terms
 	packaging/lint/selftest $(TOOL) golangci-lint
 	$(TOOL) golangci-lint run # includes go vet
-	CGO_ENABLED=1 $(TOOL) golangci-lint run --build-tags lab,libvirt_native ./internal/machine/virt
+	CGO_ENABLED=1 $(TOOL) golangci-lint run --build-tags lab,libvirt_native ./internal/machine/virt/...
 	@# Reject fused multiply-add instructions in the planner. They round differently, so arm64 would compute different plans.
 	@GOARCH=arm64 $(GO) build -gcflags=-S ./internal/planner 2>&1 | awk '/FMULD/ { seen = 1 } /FN?M(ADD|SUB)[SD]/ { print; fused = 1 } \
 	END { if (fused) print "make lint: the planner uses a fused multiply-add on arm64; write float64(x*y) + z"; if (!seen) print "make lint: found no arm64 assembly to check"; exit fused || !seen }' >&2

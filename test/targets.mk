@@ -19,7 +19,7 @@ UNIT_TIMEOUT ?= 80m
 except = $$($(GO) list ./... | grep -vxF "$$($(GO) list $1)")
 LONG = $(call marked,long,./internal)
 # These packages share memory between goroutines, so make check runs them with the race detector.
-CONCURRENT := $(addprefix ./internal/,base/clock base/connlimit base/tcp cluster/... gossip host host/budget host/checkup host/copystate host/syncrep host/lease host/promote host/worker leader/control livemigrate machine/virt relay/...)
+CONCURRENT := $(addprefix ./internal/,base/clock base/connlimit base/tcp cluster/... gossip host host/budget host/checkup host/copystate host/syncrep host/lease host/promote host/worker leader/control livemigrate machine/hostfs machine/virt/... relay/...)
 # make race skips the RACELESS packages, which either start no goroutines or only simulate whole clusters. It also skips the long
 # tests (RACE_SLOW), which the race detector makes five times slower.
 RACELESS := $(addprefix ./internal/,base/atomicfile base/enum base/text config fdmatrix ft ft/ownership ft/ledger ft/snapshot ft/wire leader hostinfo monitor/doctor planner sim/cluster) ./packaging/... ./test/protocol ./test/scenarios
@@ -54,7 +54,7 @@ quick-as-user:
 # The tests of the demo mostly wait in real time, so more of them run at once.
 unit:
 	@$(go-test) -parallel 4 -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))))
-	@$(call race-test,-native) -tags libvirt_native ./internal/machine/virt ./cmd/ftagent
+	@$(call race-test,-native) -tags libvirt_native ./internal/machine/virt/... ./cmd/ftagent
 
 # In virtual time, a second CPU would mostly wait for the first, and the agents' files need no disk.
 virtual-test = $(go-test) -exec 'env TMPDIR=/dev/shm' -cpu 1 -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)$(OTHER_HALF)'

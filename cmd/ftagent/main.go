@@ -27,6 +27,7 @@ import (
 	"ftagent/internal/hostinfo"
 	"ftagent/internal/machine/lvm"
 	"ftagent/internal/machine/virt"
+	"ftagent/internal/machine/virt/daemon"
 )
 
 // version is set by make and packages: -ldflags "-X main.version=1.2.3".
@@ -75,7 +76,7 @@ every acknowledged write. ftagent runs on every host; ftctl is its command line.
 		Args: usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 
-		Version: fmt.Sprintf("%s (libvirt drivers: %s)", build.Version(version), strings.Join(virt.Drivers(), ", ")),
+		Version: fmt.Sprintf("%s (libvirt drivers: %s)", build.Version(version), strings.Join(daemon.Drivers(), ", ")),
 	}
 	root.SetVersionTemplate("ftagent {{.Version}}\n")
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
@@ -165,7 +166,7 @@ func load(path string) (*config.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := virt.CheckDriver(c.Libvirt.Driver); err != nil {
+	if err := daemon.CheckDriver(c.Libvirt.Driver); err != nil {
 		return nil, usageError{fmt.Errorf("%s: libvirt.driver: %w", path, err)}
 	}
 	// If the host already has a working certificate and key, possibly in its data directory, the files in [tls] need not match

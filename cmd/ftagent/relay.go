@@ -22,7 +22,9 @@ import (
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/hostfs"
 	"ftagent/internal/machine/virt"
+	"ftagent/internal/machine/virt/storage"
 	"ftagent/internal/relay"
 	"ftagent/internal/relay/activity"
 	"ftagent/internal/relay/server"
@@ -57,8 +59,8 @@ func runRelay(ctx context.Context, path string, o server.Options, stderr io.Writ
 	}
 	o.Logs = activity.Dir(cmp.Or(os.Getenv("STATE_DIRECTORY"), filepath.Join(c.Cluster.DataDir, "activity"))) // systemd sets STATE_DIRECTORY
 	o.State = statefile.Dir(cmp.Or(os.Getenv("STATE_DIRECTORY"), c.Cluster.DataDir))
-	o.DeviceStat = virt.DeviceStat
-	o.TPMStamp = virt.TPMStamp
+	o.DeviceStat = hostfs.DeviceStat
+	o.TPMStamp = storage.TPMStamp
 	o.Log = logger(c.Log, stderr)
 	if libvirt, err := virt.New(virt.Options{Socket: c.Libvirt.Socket, CallTimeout: c.Libvirt.Timeout, Log: o.Log}); err == nil {
 		o.Libvirt = libvirt

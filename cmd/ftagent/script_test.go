@@ -9,7 +9,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"ftagent/internal/machine/virt"
+	"ftagent/internal/machine/virt/daemon"
 )
 
 func TestMain(m *testing.M) {
@@ -32,7 +32,7 @@ func TestScripts(t *testing.T) {
 			if cond != "native" {
 				return false, fmt.Errorf("no such condition")
 			}
-			return slices.Contains(virt.Drivers(), virt.DriverNative), nil
+			return slices.Contains(daemon.Drivers(), daemon.DriverNative), nil
 		},
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/host/protect"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/machine/virt"
+	"ftagent/internal/machine/virt/driver"
 	"ftagent/internal/relay"
 )
 
@@ -71,7 +72,7 @@ func (a *Agent) describeMachine(o *host.Options) (err error) {
 
 func (a *Agent) describeRealMachine(o *host.Options, hv *virt.Client) error {
 	o.Libvirt = protectLibvirt{hv, o.Settings.Address}
-	o.NoLibvirt = virt.ErrNoSocket
+	o.NoLibvirt = driver.ErrNoSocket
 	o.Relay = relay.NewClient(relay.Dir(a.cfg.API.Socket))
 	o.Kernel = kernel{o.Settings.Address}
 	o.Settings.MakeBridge = o.Settings.Bridge == ft.COLOBridge // the administrator manages any other bridge

@@ -8,7 +8,7 @@ import (
 	"ftagent/internal/host/protect/mirror/offcopy"
 	"ftagent/internal/host/protect/mirror/points"
 	"ftagent/internal/machine/diskimage"
-	"ftagent/internal/machine/virt"
+	"ftagent/internal/machine/virtxml/temporary"
 )
 
 // A guest that is shut off has no QEMU that could send its disks to a replica, so the agent opens the images and copies them
@@ -54,7 +54,7 @@ func (h protectLibvirt) WhileDecoded(ctx context.Context, doc string, images []*
 	defer cancel()
 	image := images[0]
 	return offcopy.WhileServed(ctx, image, func(port int, export string) error {
-		served := virt.ServedImage{Source: image.Source, Port: port, Export: export}
+		served := temporary.ServedImage{Source: image.Source, Port: port, Export: export}
 		return h.WithDecoder(ctx, doc, served, func(uuid string) (err error) {
 			if image.Decoder, err = dial(ctx, uuid); err != nil {
 				return err

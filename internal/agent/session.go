@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/machine/sockdiag"
 	"ftagent/internal/machine/virt"
+	"ftagent/internal/machine/virt/qemu"
 )
 
 // session is a QMP connection to a QEMU that makes it safe to stop that QEMU's NBD server.
@@ -15,7 +16,7 @@ import (
 // therefore hangs forever if there is such a connection, for example from a port scanner or from a relay whose host has just
 // died. To prevent this, the session has the kernel close the server's connections first.
 type session struct {
-	*virt.Monitor
+	*qemu.Monitor
 	libvirt *virt.Client
 	uuid    string
 	address string       // the address on which this host's NBD servers listen

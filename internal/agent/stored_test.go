@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"testing/synctest"
 	"time"
 
@@ -29,7 +30,9 @@ import (
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/rollback"
-	"ftagent/internal/machine/virt"
+	"ftagent/internal/machine/virtxml/diskxml"
+	"ftagent/internal/machine/virtxml/domainxml"
+	"ftagent/internal/machine/virtxml/secondary"
 	"ftagent/test/stored"
 )
 
@@ -101,12 +104,12 @@ func (r recording) guests(host ft.HostID) (all []ft.Guest) {
 	r.must(err)
 	for _, file := range files {
 		doc := string(r.read(string(host), "libvirt", file.Name()))
-		pair, err := virt.ReadPair(doc)
+		pair, err := domainxml.ReadPair(doc)
 		r.must(err)
 		if pair == nil { // the image server of a rollback
 			continue
 		}
-		_, err = virt.ReadSpec(doc)
+		_, err = secondary.Read(doc, diskxml.Storage{}, fstest.MapFS{})
 		r.must(err)
 		all = append(all, ft.Guest{UUID: domainUUID.FindStringSubmatch(doc)[1], Name: pair.Name, Pair: pair, State: ft.GuestShutOff})
 	}

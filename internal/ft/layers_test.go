@@ -15,7 +15,19 @@ var layers = strings.Fields(`base ft migrations fdmatrix planner config machine 
 	cmd packaging test`)
 
 // pure are the packages that take values and return values. They import only each other.
-const pure = "base/enum base/extent base/text ft/... fdmatrix planner leader monitor/summary monitor/doctor"
+const pure = "base/enum base/extent base/saturating base/text ft/... fdmatrix planner leader monitor/summary monitor/doctor"
+
+// xmlImports is all that the packages of machine/virtxml may import, except for each other and the pure packages. It keeps them from libvirt,
+// from the machine and from goroutines. Of diskimage they use only names and values, and of migrations only the conversion of metadata.
+const xmlImports = `cmp crypto/sha256 encoding/hex encoding/json encoding/xml errors fmt hash/crc32 io io/fs maps net net/netip path regexp slices
+	strconv strings time libvirt.org/go/libvirtxml machine/virtxml/... machine/diskimage migrations`
+
+// xmlExceptions has one further import for some of those packages. Package domainxml needs os for the size of a memory page.
+var xmlExceptions = map[string]string{"machine/virtxml/domainxml": "os", "machine/virtxml/xmltest": "testing"}
+
+// virtParts are the packages that virt.Client consists of, lowest first. None imports a later one.
+var virtParts = strings.Fields(`machine/hostfs machine/virt/driver machine/virt/driver/rpc machine/virt/driver/native machine/virt/daemon machine/virt/jobs
+	machine/virt/storage machine/virt/inventory machine/virt/qemu machine/virt/capability machine/virt`)
 
 // families are the packages with goals, and stepParts has what several of them use.
 const (
@@ -36,7 +48,8 @@ var forbidden = []struct{ from, to, why string }{
 	{families + " " + stepParts, "base/clock", "only a run waits and retries"},
 	{stepParts, families, "the shared parts of steps know no goal"},
 	{"operation/... ctl/ui", "leader", "only a dump is assessed without an agent"},
-	{"host/... livemigrate", "machine/virt", "the simulator must be able to stand in for libvirt"},
+	{"host/... livemigrate", "machine/virt/... machine/virtxml/... machine/hostfs", "the simulator must be able to stand in for libvirt"},
+	{"machine/... agent/... cmd/...", "machine/virt/virttest machine/virtxml/xmltest", "they are for tests"},
 	{"host/syncrep relay/...", "machine/... hostinfo host/protect/...", "a held write can block libvirt and QEMU"},
 	{"host/protect host/protect/colo", "host/protect/mirror/...", "only a driver knows its kind of protection"},
 	{"host/protect host/protect/mirror/...", "host/protect/colo", "only a driver knows its kind of protection"},
@@ -46,17 +59,21 @@ var forbidden = []struct{ from, to, why string }{
 	{"cmd/...", "sim/...", "the simulators are not shipped"},
 }
 
-// only lists external modules that just one package may import.
+// only lists the imports that just a few packages may have. A name that ends in a slash does not match longer names beside it.
 var only = map[string]string{
-	"github.com/hashicorp/memberlist":    "gossip",
-	"github.com/hashicorp/raft":          "cluster/consensus",
-	"go.etcd.io/bbolt":                   "cluster/consensus",
-	"github.com/digitalocean/go-libvirt": "machine/virt",
-	"libvirt.org/":                       "machine/virt",
-	"net/http":                           "cluster/api monitor/notify monitor/webui monitor/webui/webuitest",
-	"github.com/BurntSushi/toml":         "config",
-	"github.com/wneessen/go-mail":        "monitor/notify",
-	"github.com/prometheus/":             "monitor/metrics",
+	"github.com/hashicorp/memberlist":             "gossip",
+	"github.com/hashicorp/raft":                   "cluster/consensus",
+	"go.etcd.io/bbolt":                            "cluster/consensus",
+	"github.com/digitalocean/go-libvirt":          "machine/virt/...", // Above the drivers, only its values and constants are used.
+	"github.com/digitalocean/go-libvirt/socket":   "machine/virt/driver/rpc machine/virt/virttest",
+	"libvirt.org/go/libvirt/":                     "machine/virt/driver/native",
+	"libvirt.org/go/libvirtxml":                   "machine/virt/... machine/virtxml/...",
+	"ftagent/internal/machine/virt/driver/rpc":    "machine/virt/daemon",
+	"ftagent/internal/machine/virt/driver/native": "machine/virt/daemon",
+	"net/http":                    "cluster/api monitor/notify monitor/webui monitor/webui/webuitest",
+	"github.com/BurntSushi/toml":  "config",
+	"github.com/wneessen/go-mail": "monitor/notify",
+	"github.com/prometheus/":      "monitor/metrics",
 }
 
 // among reports whether a package is in a list. A name that ends in /... includes the packages below it.
@@ -78,7 +95,7 @@ func layerOf(pkg string) int {
 // objection returns why one of our packages may not import a path; empty: it may.
 func objection(pkg, path string) string {
 	for module, owners := range only {
-		if strings.HasPrefix(path, module) && !among(owners, pkg) {
+		if strings.HasPrefix(path+"/", module) && !among(owners, pkg) {
 			return "it belongs to " + owners + " alone"
 		}
 	}
@@ -86,10 +103,14 @@ func objection(pkg, path string) string {
 	switch path = strings.TrimPrefix(path, "internal/"); {
 	case layerOf(pkg) < 0:
 		return "its own folder is in no layer"
+	case among("machine/virtxml/...", pkg) && !among(xmlImports+" "+pure+" "+xmlExceptions[pkg], path):
+		return "the handling of XML is pure"
 	case !ours:
 		return ""
 	case layerOf(path) > layerOf(pkg):
 		return "it is in a higher layer"
+	case slices.Contains(virtParts, pkg) && slices.Index(virtParts, path) > slices.Index(virtParts, pkg):
+		return "it is a higher part of the client for libvirt"
 	case among(pure, pkg) && !among(pure, path):
 		return "it is not pure"
 	}
@@ -139,7 +160,16 @@ func TestWrongImportsAreFound(t *testing.T) {
 		"agent":          "net/http",
 		"ctl/backup":     "ftagent/internal/operation/engine",
 		"operation/move": "ftagent/internal/base/clock",
-		"util":           "fmt",
+
+		"machine/virtxml/editor":    "os",
+		"machine/virtxml/diskxml":   "github.com/digitalocean/go-libvirt",
+		"machine/virtxml/secondary": "ftagent/internal/machine/hostfs",
+		"machine/virt":              "libvirt.org/go/libvirt",
+		"machine/virt/daemon":       "github.com/digitalocean/go-libvirt/socket/dialers",
+		"machine/virt/qemu":         "ftagent/internal/machine/virt/driver/rpc",
+		"machine/virt/storage":      "ftagent/internal/machine/virt/inventory",
+
+		"util": "fmt",
 	} {
 		if objection(pkg, path) == "" {
 			t.Errorf("%s may import %s", pkg, path)

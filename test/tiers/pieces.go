@@ -30,7 +30,7 @@ func inGate(t test) bool {
 	if labTests(labDir, "")(t) {
 		return t.hasMark("story")
 	}
-	if t.dir == virtDir && t.constraint == "libvirt_native" {
+	if strings.HasPrefix(t.dir+"/", virtDir+"/") && t.constraint == "libvirt_native" {
 		return true
 	}
 	if isNested(t) {

@@ -12,7 +12,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/machine/virt"
+	"ftagent/internal/machine/virt/driver"
 )
 
 // This file decides when a host without a ledger (the cluster state that Raft replicates) may bootstrap a new one. Doing so too
@@ -82,7 +82,7 @@ func (c *Cluster) MayBootstrap() bool {
 func (c *Cluster) replicaHostsReachable(members []ft.Member) bool {
 	unreachable, err := c.unreachableReplicaHosts(members)
 	switch {
-	case errors.Is(err, virt.ErrNoSocket):
+	case errors.Is(err, driver.ErrNoSocket):
 		return time.Since(c.sole.startedAt) >= libvirtSocketTimeout
 	case err != nil:
 		return time.Since(c.sole.startedAt) >= libvirtWaitTimeout

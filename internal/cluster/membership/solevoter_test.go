@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/machine/virt"
+	"ftagent/internal/machine/virt/driver"
 )
 
 // The first host of a cluster may have no libvirt. It leads after some seconds. If libvirt only hangs or restarts, the
@@ -18,10 +18,10 @@ func TestTheFirstHostHasNoLibvirt(t *testing.T) {
 		up   time.Duration
 		want bool
 	}{
-		{virt.ErrNoSocket, time.Second, false},
-		{virt.ErrNoSocket, 6 * time.Second, true},
-		{virt.ErrNotConnected, 30 * time.Second, false},
-		{virt.ErrNotConnected, 2 * time.Minute, true},
+		{driver.ErrNoSocket, time.Second, false},
+		{driver.ErrNoSocket, 6 * time.Second, true},
+		{driver.ErrNotConnected, 30 * time.Second, false},
+		{driver.ErrNotConnected, 2 * time.Minute, true},
 		{errors.New("no answer in time"), 30 * time.Second, false},
 		{errors.New("no answer in time"), 2 * time.Minute, true},
 	} {

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"ftagent/internal/machine/virt/inventory"
+	. "ftagent/internal/machine/virt/virttest"
 )
 
 // A file on NFS counts as shared in every answer, although nobody has declared it so, and stays so while its server hangs.
@@ -18,17 +21,17 @@ func TestADiskOnNFS(t *testing.T) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		const procGetVersion, procSnapshotNum, procMonitor, procMigrateBegin = 4, 187, procOfQEMU + 1, 302
-		d, doc := hosting(), strings.Replace(small("b", 1), "/a/b", image, 1)
-		d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, doc)} })
-		d.set(procGetState, func([]byte) reply { return reply{payload: u32(u32(nil, 1), 1)} })
-		d.set(procLookupByUUID, func([]byte) reply { return reply{payload: dom(nil, "b", 1, 7)} })
+		const procGetVersion, procSnapshotNum, procMonitor, procMigrateBegin = 4, 187, ProcOfQEMU + 1, 302
+		d, doc := Hosting(), strings.Replace(SmallGuest("b", 1), "/a/b", image, 1)
+		d.Set(ProcGetXML, func([]byte) Reply { return Reply{Payload: Str(nil, doc)} })
+		d.Set(ProcGetState, func([]byte) Reply { return Reply{Payload: U32(U32(nil, 1), 1)} })
+		d.Set(ProcLookupByUUID, func([]byte) Reply { return Reply{Payload: Dom(nil, "b", 1, 7)} })
 		for _, proc := range []uint32{procGetVersion, procSnapshotNum, procMonitor, procMigrateBegin} {
-			d.set(proc, func([]byte) reply { return reply{code: 3, message: "this function is not supported"} })
+			d.Set(proc, func([]byte) Reply { return Reply{Code: 3, Message: "this function is not supported"} })
 		}
 		c, hangs, back := start(t, d), false, make(chan struct{})
 		defer close(back)
-		c.statfs = func(dir string, s *syscall.Statfs_t) error {
+		c.Statfs = func(dir string, s *syscall.Statfs_t) error {
 			if dir == nfs && hangs {
 				<-back
 			}
@@ -39,7 +42,7 @@ func TestADiskOnNFS(t *testing.T) {
 		}
 		shared := func() {
 			t.Helper()
-			if g, err := c.Guest(t.Context(), uuidN(1)); err != nil || g.CopyGiB != 0 || g.Demand.DiskGiB != 0 {
+			if g, err := c.Guest(t.Context(), UUIDN(1)); err != nil || g.CopyGiB != 0 || g.Demand.DiskGiB != 0 {
 				t.Errorf("%+v, %v: want nothing to copy", g, err)
 			}
 			if g, err := c.ReadSpec(doc); err != nil || len(g.Guest().Shared) != 1 {
@@ -47,28 +50,19 @@ func TestADiskOnNFS(t *testing.T) {
 			}
 		}
 		shared()
-		if n, err := c.Needs(t.Context(), uuidN(1)); err != nil || len(n.Disks) != 1 || n.Disks[0].Inode == 0 {
+		if n, err := c.Needs(t.Context(), UUIDN(1)); err != nil || len(n.Disks) != 1 || n.Disks[0].Inode == 0 {
 			t.Errorf("%+v, %v: want its inode, for the destination", n.Disks, err)
 		}
-		c.onClusterFS(t.Context(), "/local/a")
+		c.OnClusterFS(t.Context(), "/local/a")
 
 		hangs = true
-		time.Sleep(2 * sizesTTL)
+		time.Sleep(2 * inventory.SizesTTL)
 		shared()
-		if _, err := c.Needs(t.Context(), uuidN(1)); err == nil || !strings.Contains(err.Error(), "Check for a hung mount") {
+		if _, err := c.Needs(t.Context(), UUIDN(1)); err == nil || !strings.Contains(err.Error(), "Check for a hung mount") {
 			t.Errorf("%v: want its needs unknown", err)
 		}
-		if began := time.Now(); c.onClusterFS(t.Context(), "/local/a") || time.Since(began) > 0 {
+		if began := time.Now(); c.OnClusterFS(t.Context(), "/local/a") || time.Since(began) > 0 {
 			t.Errorf("a local disk waits for that server for %v, or counts as shared", time.Since(began))
 		}
 	})
-}
-
-func TestMountType(t *testing.T) {
-	const mounts = "/dev/vda / ext4 rw 0 0\nfiler:/vars /var/lib/libvirt/qemu/nvram nfs4 rw 0 0\ntmpfs /var/lib tmpfs rw 0 0\n"
-	for dir, want := range map[string]string{"/var/lib/libvirt/qemu/nvram": "nfs4", "/var/lib/libvirt/qemu/nvram2": "tmpfs", "/srv": "ext4"} {
-		if got := mountType(mounts, dir); got != want {
-			t.Errorf("%s: %s, want %s", dir, got, want)
-		}
-	}
 }

@@ -2,16 +2,20 @@ package virt
 
 import (
 	"bytes"
+	"path"
 	"testing"
 
-	"github.com/digitalocean/go-libvirt"
-	"github.com/google/go-cmp/cmp"
-
 	"ftagent/internal/base/extent"
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/driver"
+	"ftagent/internal/machine/virt/storage"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // conformHoles finds the holes of a raw image, in searches that begin and end in data and in holes.
 func conformHoles(t *testing.T, p place) {
+	const searchBytes = 64 << 20 // FindHoles searches this much with one download.
 	const image, mib, size = "/var/lib/libvirt/images/virt-test-holes.img", 1 << 20, 3 * searchBytes
 	c, ctx := p.client(t), t.Context()
 	create := func(size uint64, data extent.Set) {
@@ -20,8 +24,10 @@ func conformHoles(t *testing.T, p place) {
 			t.Fatal(err)
 		}
 		for _, e := range data {
-			err := c.onFile(ctx, image, func(lv link, v libvirt.StorageVol) error {
-				return lv.StorageVolUpload(v, bytes.NewReader(bytes.Repeat([]byte{7}, int(e.Length))), e.Offset, e.Length, 0)
+			err := c.daemon.WithTaskConn(ctx, func(k *daemon.Conn) error {
+				defer k.Close() // libvirtd keeps the pipe of a transfer until then.
+				_, err := daemon.CallWithTimeout(ctx, k, storage.ImageTimeout, "upload", func(lv driver.Link) (struct{}, error) { return struct{}{}, fill(lv, image, e) })
+				return err
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -60,4 +66,17 @@ func conformHoles(t *testing.T, p place) {
 	if got, read, err := c.FindHoles(ctx, image, extent.Between(0, 8*mib)); err != nil || got != nil || read != 0 {
 		t.Errorf("a file that is mostly full: got %v for %d bytes, %v; want no search", got, read, err)
 	}
+}
+
+// fill writes data to a part of an image.
+func fill(lv driver.Link, image string, part extent.Extent) error {
+	pool, err := lv.StoragePoolLookupByTargetPath(path.Dir(image))
+	if err != nil {
+		return err
+	}
+	v, err := lv.StorageVolLookupByName(pool, path.Base(image))
+	if err != nil {
+		return err
+	}
+	return lv.StorageVolUpload(v, bytes.NewReader(bytes.Repeat([]byte{7}, int(part.Length))), part.Offset, part.Length, 0)
 }

@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/driver"
+	"ftagent/internal/machine/virtxml/hostparts"
 
 	"github.com/digitalocean/go-libvirt"
 	"github.com/google/go-cmp/cmp"
@@ -15,7 +18,7 @@ import (
 func conformNeeds(t *testing.T, p place) {
 	c, lv := p.client(t), p.hand(t)
 	d := p.define(t, lv, "virt-test-needs")
-	uuid := formatUUID(d.UUID)
+	uuid := driver.FormatUUID(d.UUID)
 	if err := lv.DomainCreate(d); err != nil {
 		t.Fatal(err)
 	}
@@ -26,13 +29,13 @@ func conformNeeds(t *testing.T, p place) {
 	if !p.mock && n.Versions.QEMU < 4000000 {
 		t.Errorf("the guest runs on QEMU %d", n.Versions.QEMU)
 	}
-	if got := c.libvirtHas(t.Context(), need{needFilter, "virt-test-none"}); !p.mock && got != unmet {
-		t.Errorf("a network filter that is not defined: %d, want %d", got, unmet)
+	if got := c.ThisHost(t.Context(), uuid).Meets(hostparts.Need{Kind: hostparts.NeedFilter, Name: "virt-test-none"}); !p.mock && got != hostparts.Unmet {
+		t.Errorf("a network filter that is not defined: %d, want %d", got, hostparts.Unmet)
 	}
 	if err := lv.DomainDestroy(d); err != nil {
 		t.Fatal(err)
 	}
-	if !p.mock && p.o.Driver == DriverRPC { // only libvirt knows that the guest ends with lv
+	if !p.mock && p.o.Driver == daemon.DriverRPC { // only libvirt knows that the guest ends with lv
 		if _, err := lv.DomainCreateWithFlags(d, uint32(libvirt.DomainStartAutodestroy)); err != nil {
 			t.Fatal(err)
 		}

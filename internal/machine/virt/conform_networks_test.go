@@ -3,19 +3,21 @@ package virt
 import (
 	"testing"
 
+	"ftagent/internal/machine/virt/daemon"
+
 	"github.com/digitalocean/go-libvirt"
 )
 
 // conformNetworks tests the query for a network's bridge. libvirt's test driver has the network default.
 func conformNetworks(t *testing.T, p place) {
 	c := p.client(t)
-	if _, err := c.readBridge(t.Context(), "virt-test-none"); !isCode(err, libvirt.ErrNoNetwork) {
+	if _, err := c.ReadBridge(t.Context(), "virt-test-none"); !daemon.IsCode(err, libvirt.ErrNoNetwork) {
 		t.Errorf("a network that is not defined: got %v, want libvirt's refusal", err)
 	}
 	if !p.mock {
 		return
 	}
-	if got, err := c.readBridge(t.Context(), "default"); got != "virbr0" || err != nil {
+	if got, err := c.ReadBridge(t.Context(), "default"); got != "virbr0" || err != nil {
 		t.Errorf("got %q, %v, want virbr0", got, err)
 	}
 }

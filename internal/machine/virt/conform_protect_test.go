@@ -6,11 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/digitalocean/go-libvirt"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/machine/qmp"
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/driver"
+	"ftagent/internal/machine/virt/qemu"
+
+	"github.com/digitalocean/go-libvirt"
 )
 
 // conformProtection tests what COLO pairs need from a driver: creating and removing guests and their images, and QEMU's
@@ -86,7 +89,7 @@ func conformProtection(t *testing.T, p place) {
 	if h, err := c.GuestHardware(ctx, uuid); err != nil || h.CPUs == 0 || len(h.Interfaces) != 1 || h.Interfaces[0].Network != "br0" {
 		t.Errorf("hardware %+v, %v: want a processor, and an interface on br0", h, err)
 	}
-	must("addresses", c.onGuest(ctx, uuid, "addresses", c.o.CallTimeout, func(lv link, dom libvirt.Domain) error {
+	must("addresses", c.daemon.OnGuest(ctx, uuid, "addresses", c.daemon.CallTimeout(), func(lv driver.Link, dom libvirt.Domain) error {
 		_, err := lv.DomainInterfaceAddresses(dom, uint32(libvirt.DomainInterfaceAddressesSrcLease), 0)
 		return err
 	}))
@@ -100,8 +103,8 @@ func conformProtection(t *testing.T, p place) {
 		t.Error("the state of its TPM is still there")
 	}
 	must("destroy what is gone", c.Destroy(ctx, uuid))
-	if _, err := c.OpenMonitor(ctx, uuid); !errors.Is(err, ErrNoGuest) {
-		t.Errorf("monitor of a guest that is gone: %v, want %v", err, ErrNoGuest)
+	if _, err := c.OpenMonitor(ctx, uuid); !errors.Is(err, daemon.ErrNoGuest) {
+		t.Errorf("monitor of a guest that is gone: %v, want %v", err, daemon.ErrNoGuest)
 	}
 }
 
@@ -115,7 +118,7 @@ func conformSharedDisk(t *testing.T, c *Client, uuid, image string) {
 		}
 	}
 	must(c.CreateImage(ctx, image, "qcow2", 5<<20))
-	meta := ft.Replication{Generation: 1, State: ft.ProtectionProtected, Shared: []string{"vda"}, Disk: firstQuorum, Local: exportName}
+	meta := ft.Replication{Generation: 1, State: ft.ProtectionProtected, Shared: []string{"vda"}, Disk: "colo-disk0", Local: "parent0"}
 	must(c.SetPair(ctx, uuid, &ft.PairMetadata{Name: "virt-test-colo", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &meta}))
 	conformMarks(t, c, uuid)
 	must(c.StartWaiting(ctx, uuid, `<disk type='file'><driver type='qcow2'/><source file='`+image+`'/><target dev='vda' bus='virtio'/></disk>`))
@@ -212,7 +215,7 @@ func conformMonitor(t *testing.T, c *Client, uuid string) {
 }
 
 // conformPauses tells a pause by the guest's owner from one through the monitor. The guest runs.
-func conformPauses(t *testing.T, m *Monitor) {
+func conformPauses(t *testing.T, m *qemu.Monitor) {
 	ctx := t.Context()
 	send := func(command string) func() error { return func() error { return m.QMP(ctx, command, nil, nil) } }
 	for i, step := range []struct {

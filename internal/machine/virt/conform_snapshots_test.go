@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/ft"
+
 	"github.com/digitalocean/go-libvirt"
 	"github.com/google/go-cmp/cmp"
-
-	"ftagent/internal/ft"
 )
 
 // conformSnapshots gives a guest snapshots, a checkpoint and a backup, and sees which images must stay when it is undefined.
@@ -52,11 +52,7 @@ func conformSnapshots(t *testing.T, p place) {
 		must(lv.DomainSnapshotCreateXML(dom, "<domainsnapshot><name>"+name+"</name></domainsnapshot>", 0))
 	}
 	wantSpared(true, "with snapshots")
-	var saved []byte
-	err = c.inPool(ctx, image, "read", func(lv link, p libvirt.StoragePool) (err error) {
-		saved, err = readVolume(lv, p, "virt-test-snapshots.qcow2.snapshot-2.xml")
-		return err
-	})
+	saved, err := c.ReadMedium(ctx, image+".snapshot-2.xml", 0, 0) // The length 0 stands for the whole file.
 	if err != nil || !strings.Contains(string(saved), "<name>child</name>") {
 		t.Errorf("the second description: %v, want that of the child:\n%s", err, saved)
 	}

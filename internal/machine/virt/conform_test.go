@@ -11,6 +11,12 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/driver"
+	"ftagent/internal/machine/virt/inventory"
+	"ftagent/internal/machine/virt/jobs"
+	"ftagent/internal/machine/virtxml/domainxml"
+	"ftagent/internal/machine/virtxml/metadata"
 
 	"github.com/digitalocean/go-libvirt"
 	"github.com/google/go-cmp/cmp"
@@ -126,7 +132,7 @@ func conform(t *testing.T, p place) {
 		one, two := p.client(t), p.client(t)
 		d := p.define(t, p.hand(t), "virt-test-two")
 		for _, c := range []*Client{one, two} {
-			await(t, c, "defined", func() bool { _, err := c.Guest(t.Context(), formatUUID(d.UUID)); return err == nil })
+			await(t, c, "defined", func() bool { _, err := c.Guest(t.Context(), driver.FormatUUID(d.UUID)); return err == nil })
 		}
 	})
 	t.Run("no such guest", func(t *testing.T) {
@@ -138,7 +144,7 @@ func conform(t *testing.T, p place) {
 			"Guest": errGuest, "Job": errJob, "CompletedJob": errDone, "AbortJob": c.AbortJob(t.Context(), none),
 			"SetPair": c.SetPair(t.Context(), none, nil), "Migrate": c.Migrate(t.Context(), ft.Migration{UUID: none, DestURI: "qemu+tcp://x/system"}),
 		} {
-			if !errors.Is(err, ErrNoGuest) || errors.Is(err, ErrUnknownOutcome) {
+			if !errors.Is(err, daemon.ErrNoGuest) || errors.Is(err, ErrUnknownOutcome) {
 				t.Errorf("%s: %v", call, err)
 			}
 		}
@@ -146,8 +152,8 @@ func conform(t *testing.T, p place) {
 	t.Run("refused migration", func(t *testing.T) {
 		c := p.client(t)
 		d := p.define(t, p.hand(t), "virt-test-refused") // it is not running
-		err := c.Migrate(t.Context(), ft.Migration{UUID: formatUUID(d.UUID), DestURI: "qemu+tcp://192.0.2.1/system", BandwidthMiB: 100})
-		if !errors.As(err, new(*Error)) || errors.Is(err, ErrUnknownOutcome) {
+		err := c.Migrate(t.Context(), ft.Migration{UUID: driver.FormatUUID(d.UUID), DestURI: "qemu+tcp://192.0.2.1/system", BandwidthMiB: 100})
+		if !errors.As(err, new(*daemon.Error)) || errors.Is(err, ErrUnknownOutcome) {
 			t.Errorf("got %v, want libvirt's own no", err)
 		}
 		if err := c.Ping(t.Context()); err != nil {
@@ -159,24 +165,25 @@ func conform(t *testing.T, p place) {
 // Each kind of event is triggered alone.
 func conformEvents(t *testing.T, p place) {
 	c, lv := p.client(t), p.hand(t)
-	k, err := c.open(t.Context(), forTask)
+	k, err := c.daemon.Open(t.Context(), driver.ForTask)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer k.closeWith(errClosed)
+	defer k.Close()
 	seen := map[libvirt.DomainEventID]chan string{}
-	for _, id := range eventIDs {
+	for _, id := range driver.EventIDs {
 		ch := make(chan string, 1000)
-		deliver, err := k.lv.watch(id, func(uuid string, what change) {
+		handle := func(uuid string, what driver.Change) {
 			if uuid == "" {
 				t.Errorf("event %d names no guest", id)
-			} else if !what.edits() {
+			} else if !what.Edits() {
 				uuid = ""
 			}
 			ch <- uuid
-		})
+		}
+		deliver, err := daemon.Call(t.Context(), k, "subscribe", func(lv driver.Link) (func(), error) { return lv.Watch(id, handle) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -198,8 +205,8 @@ func conformEvents(t *testing.T, p place) {
 		}
 	}
 	d := p.define(t, lv, "virt-test-events")
-	want(libvirt.DomainEventIDLifecycle, "defined", formatUUID(d.UUID))
-	if err := c.SetPair(t.Context(), formatUUID(d.UUID), &ft.PairMetadata{Name: "vm-1", Role: ft.RolePrimary}); err != nil {
+	want(libvirt.DomainEventIDLifecycle, "defined", driver.FormatUUID(d.UUID))
+	if err := c.SetPair(t.Context(), driver.FormatUUID(d.UUID), &ft.PairMetadata{Name: "vm-1", Role: ft.RolePrimary}); err != nil {
 		t.Fatal(err)
 	}
 	want(libvirt.DomainEventIDMetadataChange, "metadata", "")
@@ -208,7 +215,7 @@ func conformEvents(t *testing.T, p place) {
 func conformLifecycle(t *testing.T, p place) {
 	c, lv := p.client(t), p.hand(t)
 	d := p.define(t, lv, "virt-test-life")
-	uuid := formatUUID(d.UUID)
+	uuid := driver.FormatUUID(d.UUID)
 	find := func() *ft.Guest {
 		guests, err := c.Guests(t.Context())
 		if err != nil {
@@ -260,9 +267,9 @@ func conformLifecycle(t *testing.T, p place) {
 	set(second)
 	live, persistent := both()
 	for name, doc := range map[string]string{"live": live, "persistent": persistent} {
-		got, err := parseDomain(doc)
-		if err != nil || got.pairErr != nil || !cmp.Equal(got.pairXML.pair, second) {
-			t.Errorf("%s: got %+v, %v, %v", name, got.pairXML.pair, got.pairErr, err)
+		got, err := domainxml.Summarize(doc)
+		if err != nil || got.PairErr != nil || !cmp.Equal(got.Pair.Metadata, second) {
+			t.Errorf("%s: got %+v, %v, %v", name, got.Pair.Metadata, got.PairErr, err)
 		}
 		if !strings.Contains(doc, "keep me") {
 			t.Errorf("%s: other people's metadata is lost", name)
@@ -283,22 +290,24 @@ func conformLifecycle(t *testing.T, p place) {
 		if _, running, err := c.Job(t.Context(), uuid); running || err != nil {
 			t.Errorf("Job: %v, %v", running, err)
 		}
-		if err := c.AbortJob(t.Context(), uuid); !errors.Is(err, ErrNoJob) {
+		if err := c.AbortJob(t.Context(), uuid); !errors.Is(err, jobs.ErrNoJob) {
 			t.Errorf("AbortJob: %v", err)
 		}
-		if _, err := c.CompletedJob(t.Context(), uuid); !errors.Is(err, ErrNoJob) {
+		if _, err := c.CompletedJob(t.Context(), uuid); !errors.Is(err, jobs.ErrNoJob) {
 			t.Errorf("CompletedJob: %v", err)
 		}
 	}
-	own := formatUUID(p.define(t, lv, "virt-test-own").UUID)
+	own := driver.FormatUUID(p.define(t, lv, "virt-test-own").UUID)
+	for _, on := range []bool{true, false} {
+		set := c.SetAutostart(t.Context(), own, on)
+		guests, _, err := c.Inventory(t.Context())
+		isListed := slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.UUID == own && g.BootsWithHost == on })
+		if set != nil || err != nil || !isListed {
+			t.Errorf("autostart %v: %v, %v, listed: %+v", on, set, err, guests)
+		}
+	}
 	if err := c.Undefine(t.Context(), own); err != nil && !p.mock { // which does not know its flags
 		t.Fatal(err)
-	}
-	for _, on := range []bool{true, false} {
-		set := c.SetAutostart(t.Context(), uuid, on)
-		if _, _, err := c.Inventory(t.Context()); set != nil || err != nil || c.autostart[d.UUID] != on {
-			t.Errorf("autostart %v: %v, %v, listed: %v", on, set, err, c.autostart)
-		}
 	}
 	if err := lv.DomainUndefine(d); err != nil {
 		t.Fatal(err)
@@ -314,7 +323,7 @@ func conformLifecycle(t *testing.T, p place) {
 		t.Fatal(err)
 	}
 	await(t, c, "gone", func() bool { return find() == nil })
-	if _, err := c.Guest(t.Context(), uuid); !errors.Is(err, ErrNoGuest) {
+	if _, err := c.Guest(t.Context(), uuid); !errors.Is(err, daemon.ErrNoGuest) {
 		t.Errorf("Guest: %v", err)
 	}
 }
@@ -322,27 +331,26 @@ func conformLifecycle(t *testing.T, p place) {
 // conformMarks checks that the metadata which libvirt returns during a job are those of the guest's XML.
 func conformMarks(t *testing.T, c *Client, uuid string) {
 	t.Helper()
-	var doc document
-	err := c.onGuest(t.Context(), uuid, "metadata of guest", c.o.CallTimeout, func(lv link, dom libvirt.Domain) (err error) {
-		if doc.xml, err = lv.DomainGetXMLDesc(dom, 0); err == nil {
-			doc.metadataXML, err = metadataXMLOf(lv, dom)
+	var doc, elements string
+	err := c.daemon.OnGuest(t.Context(), uuid, "metadata of guest", c.daemon.CallTimeout(), func(lv driver.Link, dom libvirt.Domain) (err error) {
+		if doc, err = lv.DomainGetXMLDesc(dom, 0); err == nil {
+			elements, err = inventory.MetadataOf(lv, dom)
 		}
 		return err
 	})
-	want, errWant := doc.parse()
-	doc.stale = true
-	got, errGot := doc.parse()
+	want, errWant := domainxml.Summarize(doc)
+	got, errGot := domainxml.SummarizeStale(doc, elements)
 	if err = errors.Join(err, errWant, errGot); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("from %q: got %+v, %v: want %+v", doc.metadataXML, got, err, want)
+		t.Errorf("from %q: got %+v, %v: want %+v", elements, got, err, want)
 	}
 }
 
 func conformMalformed(t *testing.T, p place) {
 	c, lv := p.client(t), p.hand(t)
 	d := p.define(t, lv, "virt-test-bad")
-	uuid := formatUUID(d.UUID)
+	uuid := driver.FormatUUID(d.UUID)
 	err := lv.DomainSetMetadata(d, int32(libvirt.DomainMetadataElement), libvirt.OptString{`<pair role="both"/>`},
-		libvirt.OptString{"x"}, libvirt.OptString{pairNamespace}, libvirt.DomainAffectConfig)
+		libvirt.OptString{"x"}, libvirt.OptString{metadata.PairNamespace}, libvirt.DomainAffectConfig)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -361,7 +369,7 @@ func conformMalformed(t *testing.T, p place) {
 
 func conformFacts(t *testing.T, p place) {
 	f, err := p.client(t).Facts(t.Context())
-	if p.mock && errors.As(err, new(*Error)) {
+	if p.mock && errors.As(err, new(*daemon.Error)) {
 		return // libvirt's test driver does not know the node's memory
 	}
 	if err != nil {

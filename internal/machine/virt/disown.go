@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
-
-	"github.com/digitalocean/go-libvirt"
-	"libvirt.org/go/libvirtxml"
 
 	"ftagent/internal/machine/qmp"
+	"ftagent/internal/machine/virt/driver"
+	"ftagent/internal/machine/virt/storage"
+	"ftagent/internal/machine/virtxml/secondary"
+
+	"github.com/digitalocean/go-libvirt"
 )
 
 // When a QEMU process exits, libvirt resets the owner of its disk files to root. If the guest has moved to another host and the
@@ -20,9 +21,6 @@ import (
 // However, libvirt leaves the images below an overlay alone. So each affected disk gets an empty overlay that nothing uses. The
 // overlays are placed in the directory that libvirt deletes with the process. libvirt deletes that directory first, and would
 // then stop resetting labels at the missing files. To avoid that, QEMU creates the overlays, and libvirt does not label them.
-
-// overlayOf returns the path of the empty overlay for a disk.
-func overlayOf(dir, target string) string { return path.Join(dir, "ftagent-left-"+target) }
 
 // Disown makes libvirt leave a guest's files on shared storage alone when the local QEMU process exits
 // (virDomainSnapshotCreateXML). The guest must already have moved to another host, and the local devices must no longer use the
@@ -36,7 +34,7 @@ func (c *Client) Disown(ctx context.Context, uuid string) error {
 	if err != nil {
 		return err
 	}
-	disks := g.relabelledSharedDisks()
+	disks := g.RelabelledSharedDisks()
 	if len(disks) == 0 {
 		return nil
 	}
@@ -52,25 +50,17 @@ func (c *Client) Disown(ctx context.Context, uuid string) error {
 	}
 	dir := path.Dir(key)
 	for _, x := range disks {
-		if err := errors.Join(replaceWithNullNodes(ctx, q, x.Source.Index), createEmptyFile(ctx, q, overlayOf(dir, x.Target.Dev))); err != nil {
+		if err := errors.Join(replaceWithNullNodes(ctx, q, x.Source.Index), createEmptyFile(ctx, q, secondary.OverlayOf(dir, x.Target.Dev))); err != nil {
 			return fmt.Errorf("disown disk %s: %w", x.Target.Dev, err)
 		}
 	}
-	snapshot, err := g.overlaySnapshotXML(disks, dir)
+	snapshot, err := g.OverlaySnapshotXML(disks, dir)
 	if err != nil {
 		return err
 	}
-	return c.onGuest(ctx, uuid, "disown the shared disks of", imageTimeout, func(lv link, dom libvirt.Domain) error {
+	return c.daemon.OnGuest(ctx, uuid, "disown the shared disks of", storage.ImageTimeout, func(lv driver.Link, dom libvirt.Domain) error {
 		_, err := lv.DomainSnapshotCreateXML(dom, snapshot, uint32(libvirt.DomainSnapshotCreateDiskOnly|libvirt.DomainSnapshotCreateNoMetadata))
 		return err
-	})
-}
-
-// relabelledSharedDisks returns the disks on shared storage whose files libvirt relabels when the QEMU process exits.
-func (g *Definition) relabelledSharedDisks() []libvirtxml.DomainDisk {
-	return slices.DeleteFunc(slices.Clone(g.allDisks), func(x libvirtxml.DomainDisk) bool {
-		labels := g.sharedLabelsOf(&x)
-		return labels == nil || len(g.relabellingModels(*labels)) == 0
 	})
 }
 
@@ -100,18 +90,4 @@ func createEmptyFile(ctx context.Context, q qmp.Client, file string) error {
 		return err
 	}
 	return remove()
-}
-
-// overlaySnapshotXML returns the XML of an external snapshot of the given disks, whose overlays are in dir.
-func (g *Definition) overlaySnapshotXML(disks []libvirtxml.DomainDisk, dir string) (string, error) {
-	var all libvirtxml.DomainSnapshotDisks
-	for _, x := range g.allDisks {
-		k := libvirtxml.DomainSnapshotDisk{Name: x.Target.Dev, Snapshot: "no"}
-		if slices.ContainsFunc(disks, func(o libvirtxml.DomainDisk) bool { return o.Target.Dev == k.Name }) {
-			k.Snapshot = "external"
-			k.Source = &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: overlayOf(dir, k.Name), SecLabel: g.withoutRelabelling(nil)}}
-		}
-		all.Disks = append(all.Disks, k)
-	}
-	return (&libvirtxml.DomainSnapshot{Disks: &all}).Marshal()
 }

@@ -5,13 +5,17 @@ import (
 	"errors"
 	"fmt"
 
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/driver"
+	"ftagent/internal/machine/virt/jobs"
+
 	"github.com/digitalocean/go-libvirt"
 )
 
 // existingDefinitions returns flags that say whether a guest has a live definition, a persistent one, or both (virDomainIsActive,
 // virDomainIsPersistent).
-func existingDefinitions(ctx context.Context, k *conn, dom libvirt.Domain) (libvirt.DomainModificationImpact, error) {
-	return call(ctx, k, "inspect guest "+dom.Name, func(lv link) (in libvirt.DomainModificationImpact, err error) {
+func existingDefinitions(ctx context.Context, k *daemon.Conn, dom libvirt.Domain) (libvirt.DomainModificationImpact, error) {
+	return daemon.Call(ctx, k, "inspect guest "+dom.Name, func(lv driver.Link) (in libvirt.DomainModificationImpact, err error) {
 		active, err1 := lv.DomainIsActive(dom)
 		persistent, err2 := lv.DomainIsPersistent(dom)
 		if active > 0 {
@@ -29,19 +33,19 @@ func existingDefinitions(ctx context.Context, k *conn, dom libvirt.Domain) (libv
 //
 // During a migration, virDomainSetMetadata would block and take effect after the caller has given up, so setMetadata returns
 // ErrMoving instead.
-func (c *Client) setMetadata(ctx context.Context, k *conn, dom libvirt.Domain, what string, text libvirt.OptString, prefix, space string, affected libvirt.DomainModificationImpact) error {
-	j, err := jobStats(ctx, k, dom, 0)
-	outgoing := err == nil && j.operation() == libvirt.DomainJobOperationStrMigrationOut
+func (c *Client) setMetadata(ctx context.Context, k *daemon.Conn, dom libvirt.Domain, what string, text libvirt.OptString, prefix, space string, affected libvirt.DomainModificationImpact) error {
+	j, err := jobs.StatsOf(ctx, k, dom, 0)
+	outgoing := err == nil && j.Operation() == libvirt.DomainJobOperationStrMigrationOut
 	// libvirt refuses the query on the destination of a migration.
-	incoming := isCode(err, libvirt.ErrOperationUnsupported)
+	incoming := daemon.IsCode(err, libvirt.ErrOperationUnsupported)
 	if outgoing || incoming {
 		return fmt.Errorf("%s: %w", what, ErrMoving)
 	}
-	defer c.recordChange(formatUUID(dom.UUID))
-	_, err = call(ctx, k, what, func(lv link) (struct{}, error) {
+	defer c.RecordChange(driver.FormatUUID(dom.UUID))
+	_, err = daemon.Call(ctx, k, what, func(lv driver.Link) (struct{}, error) {
 		return struct{}{}, lv.DomainSetMetadata(dom, int32(libvirt.DomainMetadataElement), text, libvirt.OptString{prefix}, libvirt.OptString{space}, affected)
 	})
-	if len(text) == 0 && isCode(err, libvirt.ErrNoDomainMetadata) {
+	if len(text) == 0 && daemon.IsCode(err, libvirt.ErrNoDomainMetadata) {
 		return nil // There was nothing to remove.
 	}
 	return err

@@ -10,6 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/driver"
+	. "ftagent/internal/machine/virt/virttest"
+
 	"github.com/rs/zerolog"
 )
 
@@ -109,14 +113,14 @@ func (g *gate) served() int {
 }
 
 // conformFaults tests what a client guarantees if the daemon hangs, dies and comes back, with any driver.
-func conformFaults(t *testing.T, driver string, dial func() (net.Conn, error)) {
+func conformFaults(t *testing.T, driverName string, dial func() (net.Conn, error)) {
 	g := newGate(t, dial)
-	c := place{o: Options{Driver: driver, Socket: g.socket, CallTimeout: 300 * time.Millisecond}}.client(t)
+	c := place{o: Options{Driver: driverName, Socket: g.socket, CallTimeout: 300 * time.Millisecond}}.client(t)
 	g.freeze()
-	if err := c.Ping(t.Context()); !errors.Is(err, ErrNoAnswer) {
+	if err := c.Ping(t.Context()); !errors.Is(err, driver.ErrNoAnswer) {
 		t.Errorf("frozen: %v", err)
 	}
-	if err := c.SetPair(t.Context(), uuidN(1), nil); !errors.Is(err, ErrNoAnswer) {
+	if err := c.SetPair(t.Context(), UUIDN(1), nil); !errors.Is(err, driver.ErrNoAnswer) {
 		t.Errorf("frozen, visit: %v", err)
 	}
 	g.thaw()
@@ -125,41 +129,13 @@ func conformFaults(t *testing.T, driver string, dial func() (net.Conn, error)) {
 	await(t, c, "connected again", func() bool { return c.Ping(t.Context()) == nil && g.served() > before })
 }
 
-// A socket that does not exist, and one on which nobody listens.
-func TestAbsentDaemon(t *testing.T) {
-	gone := filepath.Join(t.TempDir(), "gone")
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: gone})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.SetUnlinkOnClose(false)
-	l.Close()
-	for _, driver := range Drivers() {
-		for socket, want := range map[string]string{
-			"/nowhere/sock": "libvirt is not running: no socket /nowhere/sock (start libvirtd or virtqemud)",
-			gone:            "libvirt is not running: nothing is listening on " + gone + " (start libvirtd or virtqemud)",
-		} {
-			c, err := New(Options{Driver: driver, Socket: socket, Log: zerolog.Nop()})
-			if err != nil {
-				t.Fatal(err)
-			}
-			ended := make(chan error)
-			go func() { ended <- c.Run(t.Context()) }()
-			if err := c.Ping(t.Context()); !errors.Is(err, ErrNotConnected) || errors.Is(err, ErrNoSocket) != (socket != gone) || err.Error() != want {
-				t.Errorf("driver %s: got %v, want %s", driver, err, want)
-			}
-			t.Cleanup(func() { <-ended })
-		}
-	}
-}
-
 func TestFaultsOfADaemon(t *testing.T) {
-	for _, driver := range Drivers() {
+	for _, driver := range daemon.Drivers() {
 		t.Run(driver, func(t *testing.T) {
-			d := newFake()
-			d.set(procSupportsFeature, func(args []byte) reply { // libvirt's own library asks for this
+			d := NewFake()
+			d.Set(ProcSupportsFeature, func(args []byte) Reply { // libvirt's own library asks for this
 				const eventCallback = 14 // VIR_DRV_FEATURE_REMOTE_EVENT_CALLBACK
-				return reply{payload: u32(nil, map[byte]uint32{eventCallback: 1}[args[3]])}
+				return Reply{Payload: U32(nil, map[byte]uint32{eventCallback: 1}[args[3]])}
 			})
 			conformFaults(t, driver, func() (net.Conn, error) { return d.Dial(t.Context()) })
 		})
@@ -170,7 +146,7 @@ func TestUnknownDriver(t *testing.T) {
 	if _, err := New(Options{Driver: "virsh"}); err == nil {
 		t.Error("New takes any driver")
 	}
-	if _, err := New(Options{Driver: DriverNative, Log: zerolog.Nop()}); (err == nil) != slices.Contains(Drivers(), DriverNative) {
-		t.Errorf("native in a build with %q: %v", Drivers(), err)
+	if _, err := New(Options{Driver: daemon.DriverNative, Log: zerolog.Nop()}); (err == nil) != slices.Contains(daemon.Drivers(), daemon.DriverNative) {
+		t.Errorf("native in a build with %q: %v", daemon.Drivers(), err)
 	}
 }

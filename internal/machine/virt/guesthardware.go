@@ -9,11 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/digitalocean/go-libvirt"
-	"libvirt.org/go/libvirtxml"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/machine/virt/driver"
+	"ftagent/internal/machine/virtxml/domainxml"
+
+	"github.com/digitalocean/go-libvirt"
+	"libvirt.org/go/libvirtxml"
 )
 
 const (
@@ -32,17 +34,15 @@ func (c *Client) GuestHardware(ctx context.Context, uuid string) (wire.GuestHard
 	if err != nil {
 		return wire.GuestHardware{}, err
 	}
-	c.mu.Lock()
-	cached := *cmp.Or(c.cache[g.UUID], new(cachedGuest))
-	pools := c.pools
-	c.mu.Unlock()
-	d, err := readDomain(cached.xml)
+	cached, _ := c.Entry(g.UUID) // Without an entry, the XML is empty, which is an error below.
+	pools := c.Layout()
+	d, err := domainxml.Read(cached.XML)
 	if err != nil {
 		return wire.GuestHardware{}, err
 	}
-	h := wire.GuestHardware{CPUs: cached.dom.cpu, MemoryMiB: cached.dom.memoryMiB, OpenScreen: slices.ContainsFunc(d.Devices.Graphics, isOpenScreen)}
-	for _, k := range cached.dom.disks {
-		h.Disks = append(h.Disks, wire.GuestDisk{Target: k.target, Source: pools.fileOf(k), Bytes: cached.sizes[k.target].size})
+	h := wire.GuestHardware{CPUs: cached.Summary.CPU, MemoryMiB: cached.Summary.MemoryMiB, OpenScreen: slices.ContainsFunc(d.Devices.Graphics, isOpenScreen)}
+	for _, k := range cached.Summary.Disks {
+		h.Disks = append(h.Disks, wire.GuestDisk{Target: k.Target, Source: pools.FileOf(k), Bytes: cached.Sizes[k.Target].Size})
 	}
 	for _, nic := range d.Devices.Interfaces {
 		if nic.MAC != nil {
@@ -55,7 +55,7 @@ func (c *Client) GuestHardware(ctx context.Context, uuid string) (wire.GuestHard
 	if g.State != ft.GuestRunning || len(h.Interfaces) == 0 {
 		return h, nil
 	}
-	if cached.dom.agentConnected {
+	if cached.Summary.AgentConnected {
 		addAddresses(h.Interfaces, c.addressesFromAgent(ctx, uuid))
 	}
 	addAddresses(h.Interfaces, c.leasedAddresses(ctx, uuid))
@@ -67,11 +67,11 @@ func (c *Client) GuestHardware(ctx context.Context, uuid string) (wire.GuestHard
 // writtenBytes returns how much a guest has written to its disks, or nil if libvirt does not say, as while the guest is busy.
 // It also returns nil for a guest with a medium on a file server.
 func (c *Client) writtenBytes(ctx context.Context, uuid string) *uint64 {
-	if !c.mayAskForStatistics(ctx, uuid) {
+	if !c.MayAskForStatistics(ctx, uuid) {
 		return nil
 	}
 	var records []libvirt.DomainStatsRecord
-	err := c.onGuest(ctx, uuid, "disk writes of guest", writesTimeout, func(lv link, dom libvirt.Domain) (err error) {
+	err := c.daemon.OnGuest(ctx, uuid, "disk writes of guest", writesTimeout, func(lv driver.Link, dom libvirt.Domain) (err error) {
 		records, err = lv.ConnectGetAllDomainStats([]libvirt.Domain{dom}, uint32(libvirt.DomainStatsBlock), uint32(libvirt.ConnectGetAllDomainsStatsNowait))
 		return err
 	})
@@ -82,12 +82,12 @@ func (c *Client) writtenBytes(ctx context.Context, uuid string) *uint64 {
 }
 
 // sumOfWrites adds up the bytes written to all disks. It returns nil if no disk has this counter.
-func sumOfWrites(ps params) *uint64 {
+func sumOfWrites(ps driver.Params) *uint64 {
 	var sum uint64
 	found := false
 	for _, p := range ps {
 		if strings.HasPrefix(p.Field, libvirt.DomainStatsBlockPrefix) && strings.HasSuffix(p.Field, libvirt.DomainStatsBlockSuffixWrBytes) {
-			sum += ps.number(p.Field)
+			sum += ps.Number(p.Field)
 			found = true
 		}
 	}
@@ -125,7 +125,7 @@ func (c *Client) addressesFromAgent(ctx context.Context, uuid string) map[string
 // (virDomainInterfaceAddresses).
 func (c *Client) leasedAddresses(ctx context.Context, uuid string) map[string][]string {
 	var interfaces []libvirt.DomainInterface
-	err := c.onGuest(ctx, uuid, "addresses of guest", addressesTimeout, func(lv link, dom libvirt.Domain) (err error) {
+	err := c.daemon.OnGuest(ctx, uuid, "addresses of guest", addressesTimeout, func(lv driver.Link, dom libvirt.Domain) (err error) {
 		interfaces, err = lv.DomainInterfaceAddresses(dom, uint32(libvirt.DomainInterfaceAddressesSrcLease), 0)
 		return err
 	})

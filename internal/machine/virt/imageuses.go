@@ -2,7 +2,6 @@ package virt
 
 import (
 	"context"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"path"
@@ -10,6 +9,11 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/hostfs"
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/inventory"
+	"ftagent/internal/machine/virt/storage"
+	"ftagent/internal/machine/virtxml/diskxml"
 )
 
 // This file finds out which files the guests of this host depend on. The definition of a guest that is shut off usually names only
@@ -18,118 +22,52 @@ import (
 // UsesByOtherGuests reports which of the images a guest other than uuid depends on, whether or not the guest runs and the image
 // exists. It considers the running and the persistent definitions, backing chains, and links to the images.
 func (c *Client) UsesByOtherGuests(ctx context.Context, uuid string, images []string) (ft.ImageUses, error) {
-	others, err := c.otherGuests(ctx, uuid)
+	others, err := c.OtherGuests(ctx, uuid)
 	if err != nil {
 		return ft.ImageUses{}, err
 	}
-	slices.SortFunc(others, func(a, b *cachedGuest) int { return strings.Compare(a.dom.name, b.dom.name) })
+	slices.SortFunc(others, func(a, b *inventory.Entry) int { return strings.Compare(a.Summary.Name, b.Summary.Name) })
 	search := c.newUseSearch(ctx, images)
 	for _, other := range others {
 		files, err := c.filesOfGuest(ctx, other)
 		if err == nil {
-			err = search.addGuest(ctx, other.dom.name, files)
+			err = search.addGuest(ctx, other.Summary.Name, files)
 		}
 		if err != nil {
-			return ft.ImageUses{}, fmt.Errorf("the files of guest %s are not known: %w", other.dom.name, err)
+			return ft.ImageUses{}, fmt.Errorf("the files of guest %s are not known: %w", other.Summary.Name, err)
 		}
 	}
 	return search.uses, nil
 }
 
-// namedFile is a file that a definition names.
-type namedFile struct {
-	path string
-	// mayHaveBacking is true for a qcow2 image whose backing file only its header reveals.
-	mayHaveBacking bool
-}
-
 // filesOfGuest returns the files in the current and the persistent definition of a guest.
-func (c *Client) filesOfGuest(ctx context.Context, g *cachedGuest) ([]namedFile, error) {
-	c.mu.Lock()
-	storage := c.pools
-	c.mu.Unlock()
-	files, err := storage.filesIn(g.xml)
+func (c *Client) filesOfGuest(ctx context.Context, g *inventory.Entry) ([]diskxml.NamedFile, error) {
+	storage := c.Layout()
+	files, err := storage.FilesIn(g.XML)
 	// libvirt refuses to read the images of a new replica while it creates them.
-	isNewReplica := g.isReplica() && g.dom.pairXML.pair.State() == ft.ReplicaSyncing
-	if err != nil || g.id < 0 && !isNewReplica {
+	isNewReplica := g.IsReplica() && g.Summary.Pair.Metadata.State() == ft.ReplicaSyncing
+	if err != nil || g.ID < 0 && !isNewReplica {
 		return files, err
 	}
 	for i := range files { // The definition of a running guest has the complete chains.
-		files[i].mayHaveBacking = false
+		files[i].MayHaveBacking = false
 	}
-	if g.stale || g.isReplica() { // A job that blocks one guest's XML must not block the replicas of other guests.
+	if g.Stale || g.IsReplica() { // A job that blocks one guest's XML must not block the replicas of other guests.
 		return files, nil
 	}
-	doc, err := c.DomainXML(ctx, g.dom.uuid)
-	if errors.Is(err, ErrNoGuest) {
+	doc, err := c.DomainXML(ctx, g.Summary.UUID)
+	if errors.Is(err, daemon.ErrNoGuest) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	persistent, err := storage.filesIn(doc)
+	persistent, err := storage.FilesIn(doc)
 	for _, file := range persistent {
-		if !slices.Contains(files, namedFile{path: file.path}) {
+		if !slices.Contains(files, diskxml.NamedFile{Path: file.Path}) {
 			files = append(files, file)
 		}
 	}
 	return files, err
-}
-
-// filesIn returns the disks, media and backing files in a definition, and the paths in its QEMU arguments.
-func (s storageInfo) filesIn(doc string) (files []namedFile, err error) {
-	var x struct {
-		Disks []diskFilesXML `xml:"devices>disk"`
-		Args  []struct {
-			Value string `xml:"value,attr"`
-		} `xml:"commandline>arg"`
-	}
-	if err := xml.Unmarshal([]byte(doc), &x); err != nil {
-		return nil, fmt.Errorf("domain xml: %w", err)
-	}
-	for i := range x.Disks {
-		files = append(files, s.filesOfDisk(&x.Disks[i])...)
-	}
-	for _, arg := range x.Args {
-		for _, word := range strings.FieldsFunc(arg.Value, func(r rune) bool { return strings.ContainsRune(`,="`, r) }) {
-			if path.IsAbs(word) {
-				files = append(files, namedFile{path: path.Clean(word)})
-			}
-		}
-	}
-	return files, nil
-}
-
-// diskFilesXML has the parts of a <disk> that name files. The elements <backingStore>, <mirror> and <dataStore> have the same form.
-type diskFilesXML struct {
-	Driver formatXML `xml:"driver"`
-	Format formatXML `xml:"format"`
-	Source struct {
-		File      string        `xml:"file,attr"`
-		Device    string        `xml:"dev,attr"`
-		Pool      string        `xml:"pool,attr"`
-		Volume    string        `xml:"volume,attr"`
-		DataStore *diskFilesXML `xml:"dataStore"`
-	} `xml:"source"`
-	BackingStore *diskFilesXML `xml:"backingStore"`
-	Mirror       *diskFilesXML `xml:"mirror"`
-}
-
-type formatXML struct {
-	Type string `xml:"type,attr"`
-}
-
-// filesOfDisk returns the files of a disk, which may be nil. The header of a raw image is guest data, and must not be trusted.
-func (s storageInfo) filesOfDisk(x *diskFilesXML) (files []namedFile) {
-	if x == nil {
-		return nil
-	}
-	isQcow2 := x.Driver.Type == "qcow2" || x.Format.Type == "qcow2"
-	for _, file := range []string{x.Source.File, x.Source.Device, s.volumePath(x.Source.Pool, x.Source.Volume)} {
-		if file != "" {
-			files = append(files, namedFile{path: path.Clean(file), mayHaveBacking: isQcow2})
-		}
-	}
-	return slices.Concat(files, s.filesOfDisk(x.BackingStore), s.filesOfDisk(x.Mirror), s.filesOfDisk(x.Source.DataStore))
 }
 
 // useSearch holds the state of one call of UsesByOtherGuests.
@@ -158,10 +96,10 @@ func (s *useSearch) keyOf(ctx context.Context, file string) (key, version string
 		return volume.ID, "", err
 	}
 	if s.hung[path.Dir(file)] {
-		return "", "", errMountHangs
+		return "", "", hostfs.ErrMountHangs
 	}
-	stat, err := s.stat(ctx, file)
-	s.hung[path.Dir(file)] = errors.Is(err, errMountHangs)
+	stat, err := s.Stat(ctx, file)
+	s.hung[path.Dir(file)] = errors.Is(err, hostfs.ErrMountHangs)
 	if err != nil {
 		return "", "", err
 	}
@@ -170,17 +108,17 @@ func (s *useSearch) keyOf(ctx context.Context, file string) (key, version string
 }
 
 // addGuest records the uses of the images by the files of one guest, and by their backing files.
-func (s *useSearch) addGuest(ctx context.Context, name string, files []namedFile) error {
+func (s *useSearch) addGuest(ctx context.Context, name string, files []diskxml.NamedFile) error {
 	for _, file := range files {
-		next := file.path
-		for range maxChainLength {
+		next := file.Path
+		for range storage.MaxChainLength {
 			key, version, statErr := s.keyOf(ctx, next)
 			for _, alias := range []string{next, key} {
 				if image := s.images[alias]; image != "" && s.uses.Users[image] == "" {
 					s.uses.Users[image] = name
 				}
 			}
-			if !file.mayHaveBacking {
+			if !file.MayHaveBacking {
 				break
 			}
 			var err error
@@ -204,10 +142,10 @@ func (s *useSearch) backingOf(ctx context.Context, image, version string, statEr
 	cached, _ := s.backingFiles.Load(image)
 	known, isKnown := cached.(knownBacking)
 	switch {
-	case errors.Is(statErr, errNoFile):
+	case errors.Is(statErr, hostfs.ErrNoFile):
 		s.backingFiles.Delete(image)
 		return "", nil
-	case errors.Is(statErr, errMountHangs): // libvirt would hang too.
+	case errors.Is(statErr, hostfs.ErrMountHangs): // libvirt would hang too.
 		if !isKnown {
 			s.uses.Unreadable = image
 		}
@@ -215,13 +153,13 @@ func (s *useSearch) backingOf(ctx context.Context, image, version string, statEr
 	case isKnown && version != "" && known.version == version:
 		return known.file, nil
 	}
-	backing, err := s.backingFile(ctx, image)
-	_, isRefused := errors.AsType[*Error](err)
+	backing, err := s.BackingFile(ctx, image)
+	_, isRefused := errors.AsType[*daemon.Error](err)
 	switch {
 	case err == nil:
 		s.backingFiles.Store(image, knownBacking{version, backing})
-	case errors.Is(err, errNoFile) && statErr != nil: // Neither the agent nor libvirt finds the image.
-	case errors.Is(err, errNoFile), isRefused:
+	case errors.Is(err, hostfs.ErrNoFile) && statErr != nil: // Neither the agent nor libvirt finds the image.
+	case errors.Is(err, hostfs.ErrNoFile), isRefused:
 		s.uses.Unreadable = image
 	default:
 		return "", err

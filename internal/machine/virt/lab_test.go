@@ -12,24 +12,26 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/driver"
 
 	"github.com/digitalocean/go-libvirt"
 	"github.com/digitalocean/go-libvirt/socket/dialers"
 )
 
 // labPlace is the real daemon at FTLAB_SOCKET. The tests' guests have their own names and are removed at the end.
-func labPlace(t testing.TB, driver, uri string) place {
+func labPlace(t testing.TB, driverName, uri string) place {
 	t.Helper()
 	socket := os.Getenv("FTLAB_SOCKET")
 	if socket == "" || os.Geteuid() != 0 {
 		t.Fatal("FTLAB_SOCKET is not set: make lab-test RUN=Virt sets it to the socket of a libvirtd to try things on")
 	}
 	p := place{
-		o:    Options{Driver: driver, Socket: socket, SharedPaths: []string{"/srv/shared"}, uri: uri},
+		o:    Options{Driver: driverName, Socket: socket, SharedPaths: []string{"/srv/shared"}, uri: uri},
 		mock: strings.HasPrefix(uri, "test"),
 		hand: handOn(socket, uri),
 	}
-	if p.mock && driver == DriverNative {
+	if p.mock && driverName == daemon.DriverNative {
 		p.o.uri = "test+unix:///default" // through the daemon, not in this process
 	}
 	return p
@@ -49,7 +51,7 @@ func handOn(socket, uri string) func(testing.TB) hand {
 
 // Every driver of this build, with QEMU and with libvirt's test driver.
 func TestLabConform(t *testing.T) {
-	for _, driver := range Drivers() {
+	for _, driver := range daemon.Drivers() {
 		for _, uri := range []string{"qemu:///system", "test:///default"} {
 			t.Run(driver+" "+strings.TrimSuffix(uri, ":///system"), func(t *testing.T) { conform(t, labPlace(t, driver, uri)) })
 		}
@@ -58,20 +60,20 @@ func TestLabConform(t *testing.T) {
 
 // A live migration to another host with its progress, and refused ones.
 func TestLabMigrate(t *testing.T) {
-	for _, driver := range Drivers() {
-		t.Run(driver, func(t *testing.T) {
-			here := labPlace(t, driver, "qemu:///system")
+	for _, driverName := range daemon.Drivers() {
+		t.Run(driverName, func(t *testing.T) {
+			here := labPlace(t, driverName, "qemu:///system")
 			there := here
 			there.o.Socket = os.Getenv("FTLAB_DEST_SOCKET")
 			there.hand = handOn(there.o.Socket, "qemu:///system")
 			c, dest, lv := here.client(t), there.client(t), here.hand(t)
 			d := here.define(t, lv, "virt-test-move")
-			uuid := formatUUID(d.UUID)
+			uuid := driver.FormatUUID(d.UUID)
 			if err := lv.DomainCreate(d); err != nil {
 				t.Fatal(err)
 			}
 			err := c.Migrate(t.Context(), ft.Migration{UUID: uuid, DestURI: "qemu+tls://nowhere.invalid/system"})
-			if !errors.As(err, new(*Error)) || errors.Is(err, ErrUnknownOutcome) {
+			if !errors.As(err, new(*daemon.Error)) || errors.Is(err, ErrUnknownOutcome) {
 				t.Errorf("to nowhere: %v, want libvirt's own no", err)
 			}
 			m := ft.Migration{
@@ -90,7 +92,7 @@ func TestLabMigrate(t *testing.T) {
 					t.Error(err)
 				}
 			}()
-			if _, err := c.Guest(t.Context(), uuid); !errors.Is(err, ErrNoGuest) {
+			if _, err := c.Guest(t.Context(), uuid); !errors.Is(err, daemon.ErrNoGuest) {
 				t.Errorf("on the source: %v", err)
 			}
 			if g, err := dest.Guest(t.Context(), uuid); err != nil || g.State != ft.GuestRunning {
@@ -108,7 +110,7 @@ func TestLabMigrate(t *testing.T) {
 // BenchmarkLabGuests measures what a poll of the guests costs this process, with 100 more guests than there are. With
 // one poll in 5 s, each ms in cpu-ms/op is 0.02 % of a core.
 func BenchmarkLabGuests(b *testing.B) {
-	for _, driver := range Drivers() {
+	for _, driver := range daemon.Drivers() {
 		b.Run(driver, func(b *testing.B) {
 			p := labPlace(b, driver, "qemu:///system")
 			c, lv := p.client(b), p.hand(b)

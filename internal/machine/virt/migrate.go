@@ -8,6 +8,11 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/driver"
+	"ftagent/internal/machine/virt/jobs"
+	"ftagent/internal/machine/virtxml/domainxml"
+	"ftagent/internal/machine/virtxml/editor"
 
 	"github.com/digitalocean/go-libvirt"
 )
@@ -32,12 +37,12 @@ func (c *Client) Migrate(ctx context.Context, m ft.Migration) error {
 	if m.DestURI == "" || negativeLimit {
 		return fmt.Errorf("migrate guest %s: want a destination uri, and no negative limits", m.UUID)
 	}
-	connection, err := c.open(ctx, forMigration)
+	connection, err := c.daemon.Open(ctx, driver.ForMigration)
 	if err != nil {
 		return fmt.Errorf("guest %s cannot be migrated: %w", m.UUID, err)
 	}
-	defer connection.closeWith(errClosed)
-	dom, err := lookup(ctx, connection, m.UUID)
+	defer connection.Close()
+	dom, err := daemon.Lookup(ctx, connection, m.UUID)
 	if err != nil {
 		return fmt.Errorf("guest %s cannot be migrated: %w", m.UUID, err)
 	}
@@ -64,8 +69,8 @@ func (c *Client) Migrate(ctx context.Context, m ft.Migration) error {
 		}
 		params = append(params, more...)
 	}
-	c.countOutgoing(m.UUID, +1)
-	defer c.countOutgoing(m.UUID, -1)
+	c.CountOutgoing(m.UUID, +1)
+	defer c.CountOutgoing(m.UUID, -1)
 	if m.DowntimeMax > 0 {
 		downtimeCtx, stop := context.WithCancel(ctx)
 		done := make(chan struct{})
@@ -75,13 +80,13 @@ func (c *Client) Migrate(ctx context.Context, m ft.Migration) error {
 			c.setDowntime(downtimeCtx, m.UUID, m.DowntimeMax)
 		}()
 	}
-	_, err = callWithTimeout(ctx, connection, 0, "migration", func(lv link) ([]byte, error) {
+	_, err = daemon.CallWithTimeout(ctx, connection, 0, "migration", func(lv driver.Link) ([]byte, error) {
 		return lv.DomainMigratePerform3Params(dom, libvirt.OptString{m.DestURI}, params, nil, flags)
 	})
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, new(*Error)), errors.Is(err, ErrNoGuest):
+	case errors.As(err, new(*daemon.Error)), errors.Is(err, daemon.ErrNoGuest):
 		return fmt.Errorf("the migration of %s to %s failed: %w", dom.Name, m.DestURI, err)
 	}
 	return fmt.Errorf("the migration of %s to %s was started (%w): %w", dom.Name, m.DestURI, ErrUnknownOutcome, err)
@@ -113,27 +118,27 @@ func migrateArgs(m ft.Migration, disks []string) (libvirt.DomainMigrateFlags, []
 	}
 	var ps []libvirt.TypedParam
 	if m.MigrateURI != "" {
-		ps = append(ps, textParam(libvirt.MigrateParamURI, m.MigrateURI))
+		ps = append(ps, driver.TextParam(libvirt.MigrateParamURI, m.MigrateURI))
 	}
 	if m.TLSName != "" {
-		ps = append(ps, textParam(libvirt.MigrateParamTLSDestination, m.TLSName))
+		ps = append(ps, driver.TextParam(libvirt.MigrateParamTLSDestination, m.TLSName))
 	}
 	if m.BandwidthMiB > 0 {
-		ps = append(ps, numberParam(libvirt.MigrateParamBandwidth, uint64(m.BandwidthMiB)))
+		ps = append(ps, driver.NumberParam(libvirt.MigrateParamBandwidth, uint64(m.BandwidthMiB)))
 	}
 	if m.AutoConverge && m.ConvergeInitial > 0 {
-		ps = append(ps, int32Param(libvirt.MigrateParamAutoConvergeInitial, m.ConvergeInitial))
+		ps = append(ps, driver.Int32Param(libvirt.MigrateParamAutoConvergeInitial, m.ConvergeInitial))
 	}
 	if m.AutoConverge && m.ConvergeIncrement > 0 {
-		ps = append(ps, int32Param(libvirt.MigrateParamAutoConvergeIncrement, m.ConvergeIncrement))
+		ps = append(ps, driver.Int32Param(libvirt.MigrateParamAutoConvergeIncrement, m.ConvergeIncrement))
 	}
 	if m.Connections > 1 && !postCopy {
 		flags |= libvirt.MigrateParallel
-		ps = append(ps, int32Param(libvirt.MigrateParamParallelConnections, m.Connections))
+		ps = append(ps, driver.Int32Param(libvirt.MigrateParamParallelConnections, m.Connections))
 	}
 	for _, d := range disks { // none if there is nothing to copy
 		flags |= libvirt.MigrateNonSharedDisk
-		ps = append(ps, textParam(libvirt.MigrateParamMigrateDisks, d))
+		ps = append(ps, driver.TextParam(libvirt.MigrateParamMigrateDisks, d))
 	}
 	return flags, ps
 }
@@ -144,23 +149,23 @@ func migrateArgs(m ft.Migration, disks []string) (libvirt.DomainMigrateFlags, []
 func (c *Client) inQEMUParams(ctx context.Context, uuid string, transient bool) ([]libvirt.TypedParam, error) {
 	doc, err := c.PortableXML(ctx, uuid)
 	if err == nil {
-		doc, err = withoutVhostForMigration(doc)
+		doc, err = editor.WithoutVhostForMigration(doc)
 	}
 	if err != nil {
 		return nil, err
 	}
-	live := textParam(libvirt.MigrateParamDestXML, doc)
+	live := driver.TextParam(libvirt.MigrateParamDestXML, doc)
 	if transient {
 		return []libvirt.TypedParam{live}, nil
 	}
 	doc, err = c.DomainXML(ctx, uuid)
-	return []libvirt.TypedParam{live, textParam(libvirt.MigrateParamPersistXML, doc)}, err
+	return []libvirt.TypedParam{live, driver.TextParam(libvirt.MigrateParamPersistXML, doc)}, err
 }
 
 // isTransient reports whether a guest disappears when it stops (virDomainIsPersistent).
-func isTransient(ctx context.Context, k *conn, dom libvirt.Domain) (bool, error) {
-	persistent, err := call(ctx, k, "inspect guest "+dom.Name, func(lv link) (int32, error) { return lv.DomainIsPersistent(dom) })
-	if errors.As(err, new(*Error)) {
+func isTransient(ctx context.Context, k *daemon.Conn, dom libvirt.Domain) (bool, error) {
+	persistent, err := daemon.Call(ctx, k, "inspect guest "+dom.Name, func(lv driver.Link) (int32, error) { return lv.DomainIsPersistent(dom) })
+	if errors.As(err, new(*daemon.Error)) {
 		return false, nil
 	}
 	return persistent == 0, err
@@ -172,7 +177,7 @@ func (c *Client) SetAutostart(ctx context.Context, uuid string, on bool) error {
 	if on {
 		n = 1
 	}
-	return c.onGuest(ctx, uuid, "set autostart of guest", c.o.CallTimeout, func(lv link, dom libvirt.Domain) error {
+	return c.daemon.OnGuest(ctx, uuid, "set autostart of guest", c.daemon.CallTimeout(), func(lv driver.Link, dom libvirt.Domain) error {
 		return lv.DomainSetAutostart(dom, n)
 	})
 }
@@ -180,24 +185,22 @@ func (c *Client) SetAutostart(ctx context.Context, uuid string, on bool) error {
 // disksToCopy returns the disks that are not shared. libvirt itself would copy every disk that is not marked
 // <shareable/>, and a disk on NFS onto itself.
 func (c *Client) disksToCopy(ctx context.Context, uuid string) ([]string, error) {
-	if _, err := c.readPools(ctx); err != nil {
+	if _, err := c.ReadPools(ctx); err != nil {
 		return nil, err
 	}
 	doc, err := c.RunningXML(ctx, uuid)
 	if err != nil {
 		return nil, err
 	}
-	d, err := parseDomain(doc)
+	d, err := domainxml.Summarize(doc)
 	if err != nil {
 		return nil, err
 	}
-	c.mu.Lock()
-	pools := c.pools
-	c.mu.Unlock()
+	pools := c.Layout()
 	var targets []string
-	for _, disk := range d.disks {
-		if !pools.isSharedDisk(disk) {
-			targets = append(targets, disk.target)
+	for _, disk := range d.Disks {
+		if !pools.IsSharedDisk(disk) {
+			targets = append(targets, disk.Target)
 		}
 	}
 	return targets, nil
@@ -206,20 +209,20 @@ func (c *Client) disksToCopy(ctx context.Context, uuid string) ([]string, error)
 // setDowntime sets the maximum pause at the end of a migration (virDomainMigrateSetMaxDowntime). It waits until the migration
 // runs, and retries until the call succeeds or ctx is cancelled. Until then, QEMU's default limit applies.
 func (c *Client) setDowntime(ctx context.Context, uuid string, maxDowntime time.Duration) {
-	err := c.withTaskConn(ctx, func(k *conn) error {
-		dom, err := lookup(ctx, k, uuid)
+	err := c.daemon.WithTaskConn(ctx, func(k *daemon.Conn) error {
+		dom, err := daemon.Lookup(ctx, k, uuid)
 		if err != nil {
 			return err
 		}
 		for {
-			if _, running, err := outgoingJob(ctx, k, dom); err == nil && running {
-				_, err = call(ctx, k, "set the maximum downtime", func(lv link) (struct{}, error) {
+			if _, running, err := jobs.Outgoing(ctx, k, dom); err == nil && running {
+				_, err = daemon.Call(ctx, k, "set the maximum downtime", func(lv driver.Link) (struct{}, error) {
 					return struct{}{}, lv.DomainMigrateSetMaxDowntime(dom, uint64(max(maxDowntime.Milliseconds(), 1)), 0)
 				})
-				if !errors.As(err, new(*Error)) {
+				if !errors.As(err, new(*daemon.Error)) {
 					return err
 				}
-			} else if err != nil && !errors.As(err, new(*Error)) {
+			} else if err != nil && !errors.As(err, new(*daemon.Error)) {
 				return err
 			}
 			select {
@@ -230,16 +233,6 @@ func (c *Client) setDowntime(ctx context.Context, uuid string, maxDowntime time.
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		c.o.Log.Warn().Err(err).Str("guest", uuid).Msg("the migration's maximum downtime could not be set")
-	}
-}
-
-// countOutgoing adds n to the number of running migrations that this client has started for a guest.
-func (c *Client) countOutgoing(uuid string, n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.outgoing[uuid] += n
-	if c.outgoing[uuid] == 0 {
-		delete(c.outgoing, uuid)
+		c.log.Warn().Err(err).Str("guest", uuid).Msg("the migration's maximum downtime could not be set")
 	}
 }

@@ -5,35 +5,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/driver"
+	. "ftagent/internal/machine/virt/virttest"
 )
 
-func uuidN(n byte) string { return fmt.Sprintf("00000000-0000-0000-0000-%012x", n) }
-
-// migrating returns a fake that has the guest 1 and keeps a migration running until end receives its result.
-func migrating(end <-chan reply) *fakeDaemon {
-	d := newFake()
-	d.set(procLookupByUUID, func(args []byte) reply {
-		if args[15] != 1 {
-			return reply{code: 42, message: "Domain not found"}
-		}
-		return reply{payload: dom(nil, "g", 1, 7)}
-	})
-	d.set(procMigratePerform, func([]byte) reply { return <-end })
-	return d
-}
-
 // migratesAtOnce returns a daemon whose migrations succeed at once. It stores the arguments of the last migration in args.
-func migratesAtOnce(args *[]byte) *fakeDaemon {
-	d := migrating(nil)
-	d.set(procMigratePerform, func(a []byte) reply {
+func migratesAtOnce(args *[]byte) *FakeDaemon {
+	d := Migrating(nil)
+	d.Set(ProcMigratePerform, func(a []byte) Reply {
 		*args = a
-		return reply{payload: u32(nil, 0)}
+		return Reply{Payload: U32(nil, 0)}
 	})
 	return d
 }
@@ -42,60 +31,60 @@ func TestMigrateEnds(t *testing.T) {
 	tests := []struct {
 		name    string
 		uuid    string
-		end     func(*fakeDaemon, chan reply, context.CancelFunc)
+		end     func(*FakeDaemon, chan Reply, context.CancelFunc)
 		after   time.Duration
 		want    error // for errors.Is
 		unknown bool
 		text    string
 	}{
-		{name: "done", end: func(_ *fakeDaemon, end chan reply, _ context.CancelFunc) { end <- reply{payload: u32(nil, 0)} }},
+		{name: "done", end: func(_ *FakeDaemon, end chan Reply, _ context.CancelFunc) { end <- Reply{Payload: U32(nil, 0)} }},
 		{
 			name: "refused", text: "unsafe migration (libvirt error 81)",
-			end: func(_ *fakeDaemon, end chan reply, _ context.CancelFunc) {
-				end <- reply{code: 81, message: "unsafe migration"}
+			end: func(_ *FakeDaemon, end chan Reply, _ context.CancelFunc) {
+				end <- Reply{Code: 81, Message: "unsafe migration"}
 			},
 		},
 		{
-			name: "daemon dies", unknown: true, want: ErrNotConnected,
-			end: func(d *fakeDaemon, end chan reply, _ context.CancelFunc) { d.kill(true); end <- reply{hang: true} },
+			name: "daemon dies", unknown: true, want: driver.ErrNotConnected,
+			end: func(d *FakeDaemon, end chan Reply, _ context.CancelFunc) { d.Kill(true); end <- Reply{Hang: true} },
 		},
 		{
 			name: "caller goes", unknown: true, want: context.Canceled,
-			end: func(_ *fakeDaemon, end chan reply, cancel context.CancelFunc) {
+			end: func(_ *FakeDaemon, end chan Reply, cancel context.CancelFunc) {
 				cancel()
-				end <- reply{hang: true}
+				end <- Reply{Hang: true}
 			},
 		},
 		{
 			name: "daemon frozen for an hour", after: time.Hour,
-			end: func(d *fakeDaemon, end chan reply, _ context.CancelFunc) {
-				d.freeze()
+			end: func(d *FakeDaemon, end chan Reply, _ context.CancelFunc) {
+				d.Freeze()
 				time.Sleep(time.Hour)
-				d.unfreeze()
-				end <- reply{payload: u32(nil, 0)}
+				d.Unfreeze()
+				end <- Reply{Payload: U32(nil, 0)}
 			},
 		},
 		{
-			name: "no such guest", uuid: uuidN(9), want: ErrNoGuest,
-			end: func(*fakeDaemon, chan reply, context.CancelFunc) {},
+			name: "no such guest", uuid: UUIDN(9), want: daemon.ErrNoGuest,
+			end: func(*FakeDaemon, chan Reply, context.CancelFunc) {},
 		},
 		{
 			name: "no uuid", uuid: "g", text: `"g" is not a valid guest UUID`,
-			end: func(*fakeDaemon, chan reply, context.CancelFunc) {},
+			end: func(*FakeDaemon, chan Reply, context.CancelFunc) {},
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				end := make(chan reply)
-				d := migrating(end)
+				end := make(chan Reply)
+				d := Migrating(end)
 				c := start(t, d)
-				awaitPing(t, c)
+				AwaitPing(t, c)
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				uuid := tt.uuid
 				if uuid == "" {
-					uuid = uuidN(1)
+					uuid = UUIDN(1)
 				}
 				got := make(chan error, 1)
 				began := time.Now()
@@ -115,7 +104,7 @@ func TestMigrateEnds(t *testing.T) {
 				if err == nil || !errors.Is(err, ErrUnknownOutcome) == tt.unknown || (tt.want != nil && !errors.Is(err, tt.want)) || !strings.Contains(err.Error(), tt.text) {
 					t.Errorf("got %v; want unknown=%v, %v, %q", err, tt.unknown, tt.want, tt.text)
 				}
-				if tt.unknown && errors.As(err, new(*Error)) {
+				if tt.unknown && errors.As(err, new(*daemon.Error)) {
 					t.Errorf("got %v, which says that libvirt said no", err)
 				}
 			})
@@ -127,18 +116,18 @@ func TestMigrateEnds(t *testing.T) {
 // requested.
 func TestMigrateNotAskedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := migrating(nil)
-		d.down = true
+		d := Migrating(nil)
+		d.Down = true
 		c := start(t, d)
-		err := c.Migrate(t.Context(), ft.Migration{UUID: uuidN(1), DestURI: "x"})
-		if !errors.Is(err, ErrNotConnected) || errors.Is(err, ErrUnknownOutcome) {
+		err := c.Migrate(t.Context(), ft.Migration{UUID: UUIDN(1), DestURI: "x"})
+		if !errors.Is(err, driver.ErrNotConnected) || errors.Is(err, ErrUnknownOutcome) {
 			t.Errorf("down: %v", err)
 		}
-		d.kill(false)
-		awaitPing(t, c)
-		d.set(procLookupByUUID, func([]byte) reply { return reply{hang: true} })
-		err = c.Migrate(t.Context(), ft.Migration{UUID: uuidN(1), DestURI: "x"})
-		if !errors.Is(err, ErrNoAnswer) || errors.Is(err, ErrUnknownOutcome) {
+		d.Kill(false)
+		AwaitPing(t, c)
+		d.Set(ProcLookupByUUID, func([]byte) Reply { return Reply{Hang: true} })
+		err = c.Migrate(t.Context(), ft.Migration{UUID: UUIDN(1), DestURI: "x"})
+		if !errors.Is(err, driver.ErrNoAnswer) || errors.Is(err, ErrUnknownOutcome) {
 			t.Errorf("no answer: %v", err)
 		}
 		if err := c.Ping(t.Context()); err != nil {
@@ -199,8 +188,8 @@ func TestMigrateLeavesTransientGuests(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var args []byte
 			d := migratesAtOnce(&args)
-			d.set(procIsPersistent, func([]byte) reply { return reply{payload: u32(nil, persistent)} })
-			if err := start(t, d).Migrate(t.Context(), ft.Migration{UUID: uuidN(1), DestURI: "x"}); err != nil {
+			d.Set(ProcIsPersistent, func([]byte) Reply { return Reply{Payload: U32(nil, persistent)} })
+			if err := start(t, d).Migrate(t.Context(), ft.Migration{UUID: UUIDN(1), DestURI: "x"}); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()
@@ -221,21 +210,19 @@ func TestMigrateCopiesLocalDisksOnly(t *testing.T) {
 }
 
 func migrateCopies(t *testing.T, noPools uint32, shared ...string) {
-	doc := readTestdata(t, "web.xml")
+	doc := readWebGuest(t)
 	synctest.Test(t, func(t *testing.T) {
 		var args []byte
 		d := migratesAtOnce(&args)
-		d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, doc)} })
-		d.set(procListPools, func([]byte) reply { return reply{code: noPools, message: "no storage"} })
-		c := start(t, d)
-		c.o.SharedPaths = []string{"/srv/shared"}
-		c.pools.paths = c.o.SharedPaths
-		if err := c.Migrate(t.Context(), ft.Migration{UUID: uuidN(1), DestURI: "x", CopyStorage: true, Shared: shared}); err != nil {
+		d.Set(ProcGetXML, func([]byte) Reply { return Reply{Payload: Str(nil, doc)} })
+		d.Set(ProcListPools, func([]byte) Reply { return Reply{Code: noPools, Message: "no storage"} })
+		c := start(t, d, "/srv/shared")
+		if err := c.Migrate(t.Context(), ft.Migration{UUID: UUIDN(1), DestURI: "x", CopyStorage: true, Shared: shared}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
 		for target, want := range map[string]bool{"vda": true, "vdb": false, "vdc": false, "vdd": len(shared) == 0, "sda": true, "sdb": false, "sdc": false} {
-			if got := bytes.Contains(args, stringParam(nil, "migrate_disks", target)); got != want {
+			if got := bytes.Contains(args, StringParam(nil, "migrate_disks", target)); got != want {
 				t.Errorf("disk %s: copied %v, want %v", target, got, want)
 			}
 		}
@@ -248,19 +235,19 @@ func migrateCopies(t *testing.T, noPools uint32, shared ...string) {
 // A guest whose packets QEMU must handle gets another definition for the new process, and keeps its own for later
 // starts.
 func TestMigrateWithPacketsInQEMU(t *testing.T) {
-	doc := readTestdata(t, "web.xml")
+	doc := readWebGuest(t)
 	for _, in := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			var args []byte
 			d := migratesAtOnce(&args)
-			d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, doc)} })
+			d.Set(ProcGetXML, func([]byte) Reply { return Reply{Payload: Str(nil, doc)} })
 			c := start(t, d)
-			if err := c.Migrate(t.Context(), ft.Migration{UUID: uuidN(1), DestURI: "x", InQEMU: in}); err != nil {
+			if err := c.Migrate(t.Context(), ft.Migration{UUID: UUIDN(1), DestURI: "x", InQEMU: in}); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()
 			next, later, _ := bytes.Cut(args, []byte("persistent_xml"))
-			if got := bytes.Contains(next, []byte("destination_xml")) && bytes.Contains(next, []byte(`<backend vhost="`+noVhost+`"></backend>`)); got != in {
+			if got := bytes.Contains(next, []byte("destination_xml")) && bytes.Contains(next, []byte(`<backend vhost="/dev/vhost-net.none"></backend>`)); got != in {
 				t.Errorf("in QEMU %v: a definition for that is sent: %v", in, got)
 			}
 			if got := bytes.Contains(later, []byte(doc)); got != in { // otherwise libvirt would keep the first one
@@ -270,71 +257,12 @@ func TestMigrateWithPacketsInQEMU(t *testing.T) {
 	}
 }
 
-func TestJob(t *testing.T) {
-	stats := func(kind uint32, op int32) []byte {
-		b := u32(u32(nil, kind), 4)
-		b = intParam(b, "operation", op)
-		b = ullongParam(b, "time_elapsed", 1500)
-		b = ullongParam(b, "data_total", 1000)
-		return ullongParam(b, "data_remaining", 250)
+// readWebGuest returns a definition with disks and interfaces of all kinds.
+func readWebGuest(t *testing.T) string {
+	t.Helper()
+	b, err := os.ReadFile("../virtxml/domainxml/testdata/web.xml")
+	if err != nil {
+		t.Fatal(err)
 	}
-	tests := []struct {
-		name    string
-		answer  reply
-		state   []uint32 // with its reason
-		running bool
-		broken  bool
-		err     error
-		abort   error
-	}{
-		{name: "leaves", answer: reply{payload: stats(2, 5)}, running: true},
-		{name: "leaves, and waits for the switch-over", state: []uint32{3, 2}, answer: reply{payload: stats(2, 5)}, running: true},
-		{name: "a post-copy that broke off", state: []uint32{3, 13}, answer: reply{payload: stats(2, 5)}, running: true, broken: true},
-		{name: "the same before libvirt 8.5", state: []uint32{3, 13}, answer: reply{payload: u32(u32(nil, 0), 0)}, broken: true, abort: ErrNoJob},
-		{name: "none", answer: reply{payload: u32(u32(nil, 0), 0)}, abort: ErrNoJob},
-		{name: "a snapshot", answer: reply{payload: stats(2, 6)}, abort: ErrNoJob},
-		{name: "comes", answer: reply{code: 55, message: "migration statistics are available only on the source host"}, abort: ErrNoJob},
-		{name: "comes, newer libvirt", answer: reply{code: 84, message: "Operation not supported"}, abort: ErrNoJob},
-		{name: "gone", answer: reply{code: 42, message: "Domain not found"}, err: ErrNoGuest, abort: ErrNoGuest},
-		{name: "hangs", answer: reply{hang: true}, err: ErrNoAnswer, abort: ErrNoAnswer},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				d := migrating(nil)
-				d.set(procGetJobStats, func([]byte) reply { return tt.answer })
-				if tt.state != nil {
-					d.set(procGetState, func([]byte) reply { return reply{payload: u32(u32(nil, tt.state[0]), tt.state[1])} })
-				}
-				aborts, switches := 0, 0
-				d.set(164, func([]byte) reply { aborts++; return reply{} })
-				d.set(364, func([]byte) reply { switches++; return reply{} })
-				c := start(t, d)
-				p, running, err := c.Job(t.Context(), uuidN(1))
-				if running != tt.running || !errors.Is(err, tt.err) {
-					t.Errorf("Job: running %v, %v; want %v, %v", running, err, tt.running, tt.err)
-				}
-				if p.Broken != tt.broken {
-					t.Errorf("Job: broken %v, want %v", p.Broken, tt.broken)
-				}
-				p.Broken = false
-				if want := (ft.Progress{Elapsed: 1500 * time.Millisecond, TotalBytes: 1000, RemainingBytes: 250}); running && p != want {
-					t.Errorf("Job: got %+v, want %+v", p, want)
-				}
-				if err := c.AbortJob(t.Context(), uuidN(1)); !errors.Is(err, tt.abort) {
-					t.Errorf("AbortJob: %v, want %v", err, tt.abort)
-				}
-				if err := c.StartPostCopy(t.Context(), uuidN(1)); !errors.Is(err, tt.abort) {
-					t.Errorf("StartPostCopy: %v, want %v", err, tt.abort)
-				}
-				synctest.Wait()
-				if want := map[bool]int{true: 1}[tt.running]; aborts != want || switches != want {
-					t.Errorf("aborted %d jobs and switched %d, want %d", aborts, switches, want)
-				}
-				if err := c.Ping(t.Context()); err != nil {
-					t.Errorf("the main connection suffers from it: %v", err)
-				}
-			})
-		})
-	}
+	return string(b)
 }

@@ -1,19 +1,19 @@
 package virt
 
 import (
-	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ftagent/internal/machine/qmp"
+	"ftagent/internal/machine/virt/inventory"
+	. "ftagent/internal/machine/virt/virttest"
 )
 
 func TestNoPeriodicQueryTouchesAMediumOnAFileServer(t *testing.T) {
@@ -25,25 +25,25 @@ func TestNoPeriodicQueryTouchesAMediumOnAFileServer(t *testing.T) {
 			t.Fatal(err)
 		}
 		drive := `<disk type='file' device='cdrom'><source file='` + isos + `/debian.iso'/><target dev='sda'/><readonly/></disk></devices>`
-		definition := strings.NewReplacer("</devices>", drive, "/a/b", image).Replace(small("b", 1))
+		definition := strings.NewReplacer("</devices>", drive, "/a/b", image).Replace(SmallGuest("b", 1))
 		synctest.Test(t, func(t *testing.T) {
 			var queries atomic.Int32
-			d := hosting()
-			d.set(procLookupByUUID, func([]byte) reply { return reply{payload: dom(nil, "b", 1, 7)} })
-			d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, definition)} })
-			d.set(procAllStats, func(args []byte) reply {
+			d := Hosting()
+			d.Set(ProcLookupByUUID, func([]byte) Reply { return Reply{Payload: Dom(nil, "b", 1, 7)} })
+			d.Set(ProcGetXML, func([]byte) Reply { return Reply{Payload: Str(nil, definition)} })
+			d.Set(ProcAllStats, func(args []byte) Reply {
 				if args[3] == 0 { // the states of all guests
-					return reply{payload: record(u32(nil, 1), "b", 1, 7, 1, 1, false)}
+					return Reply{Payload: Record(U32(nil, 1), "b", 1, 7, 1, 1, false)}
 				}
 				queries.Add(1)
-				return reply{payload: record(u32(nil, 1), "b", 1, 7, 0, 0, true)}
+				return Reply{Payload: Record(U32(nil, 1), "b", 1, 7, 0, 0, true)}
 			})
 			c := start(t, d)
-			c.mountTable = table
+			c.MountTable = table
 			if _, err := c.Guests(t.Context()); err != nil || queries.Swap(0) != 1 {
 				t.Fatalf("%s: %v, or the sizes were not measured once", fsType, err)
 			}
-			time.Sleep(sizesTTL + time.Second)
+			time.Sleep(inventory.SizesTTL + time.Second)
 			guests, err := c.Guests(t.Context())
 			if err != nil || guests[0].Demand.DiskGiB != 2 {
 				t.Errorf("%s: got %+v, %v, want a guest with 2 GiB", fsType, guests, err)
@@ -51,7 +51,7 @@ func TestNoPeriodicQueryTouchesAMediumOnAFileServer(t *testing.T) {
 			if err := c.DiskTimes(t.Context(), func(string, uint64, time.Duration) {}); err != nil {
 				t.Error(err)
 			}
-			c.writtenBytes(t.Context(), uuidN(1))
+			c.writtenBytes(t.Context(), UUIDN(1))
 			if got := queries.Load(); got != wantQueries {
 				t.Errorf("%s: %d queries of block statistics, want %d", fsType, got, wantQueries)
 			}
@@ -69,7 +69,7 @@ type onFileServer struct {
 }
 
 func startOnFileServer(t *testing.T) *onFileServer {
-	const procMonitorCommand, procVolumeByName, procVolumeInfo = procOfQEMU + 1, 95, 378
+	const procMonitorCommand, procVolumeByName, procVolumeInfo = ProcOfQEMU + 1, 95, 378
 	isos, images := t.TempDir(), t.TempDir()
 	g := &onFileServer{iso: isos + "/debian.iso"}
 	table := filepath.Join(images, "mounts")
@@ -77,23 +77,23 @@ func startOnFileServer(t *testing.T) *onFileServer {
 		t.Fatal(err)
 	}
 	drive := `<disk type='file' device='cdrom'><source file='` + g.iso + `'/><target dev='sda'/><readonly/></disk></devices>`
-	definition := strings.NewReplacer("</devices>", drive, "/a/b", images+"/b").Replace(small("b", 1))
-	d := hosting()
-	d.set(procLookupByUUID, func([]byte) reply { return reply{payload: dom(nil, "b", 1, 7)} })
-	d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, definition)} })
-	d.set(procAllStats, func(args []byte) reply {
+	definition := strings.NewReplacer("</devices>", drive, "/a/b", images+"/b").Replace(SmallGuest("b", 1))
+	d := Hosting()
+	d.Set(ProcLookupByUUID, func([]byte) Reply { return Reply{Payload: Dom(nil, "b", 1, 7)} })
+	d.Set(ProcGetXML, func([]byte) Reply { return Reply{Payload: Str(nil, definition)} })
+	d.Set(ProcAllStats, func(args []byte) Reply {
 		if args[3] == 0 { // the states of all guests
-			return reply{payload: record(u32(nil, 1), "b", 1, 7, 1, 1, false)}
+			return Reply{Payload: Record(U32(nil, 1), "b", 1, 7, 1, 1, false)}
 		}
 		g.statistics.Add(1)
-		return reply{payload: record(u32(nil, 1), "b", 1, 7, 0, 0, true)}
+		return Reply{Payload: Record(U32(nil, 1), "b", 1, 7, 0, 0, true)}
 	})
-	d.set(procMonitorCommand, func([]byte) reply { g.commands.Add(1); return reply{payload: str(nil, `{"return": []}`)} })
-	d.set(procPoolByPath, func([]byte) reply { return reply{payload: append(str(nil, "images"), make([]byte, 16)...)} })
-	d.set(procVolumeByName, func([]byte) reply { return someVolume() })
-	d.set(procVolumeInfo, func([]byte) reply { return reply{payload: u64(u64(u32(nil, 0), g.capacity.Load()), 0)} })
+	d.Set(procMonitorCommand, func([]byte) Reply { g.commands.Add(1); return Reply{Payload: Str(nil, `{"return": []}`)} })
+	d.Set(ProcPoolByPath, func([]byte) Reply { return Reply{Payload: append(Str(nil, "images"), make([]byte, 16)...)} })
+	d.Set(procVolumeByName, func([]byte) Reply { return SomeVolume() })
+	d.Set(procVolumeInfo, func([]byte) Reply { return Reply{Payload: U64(U64(U32(nil, 0), g.capacity.Load()), 0)} })
 	g.Client = start(t, d)
-	g.mountTable = table
+	g.MountTable = table
 	if _, err := g.Guests(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func TestQEMUIsNotMadeToWaitForAStalledMedium(t *testing.T) {
 		g := startOnFileServer(t)
 		isBack := make(chan struct{})
 		var waiting atomic.Int32
-		g.refresh = func(name string) error {
+		g.Refresh = func(name string) error {
 			if name == g.iso { // The agent may not see the file itself.
 				return fs.ErrPermission
 			}
@@ -113,7 +113,7 @@ func TestQEMUIsNotMadeToWaitForAStalledMedium(t *testing.T) {
 			<-isBack
 			return nil
 		}
-		m, err := g.OpenMonitor(t.Context(), uuidN(1))
+		m, err := g.OpenMonitor(t.Context(), UUIDN(1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -164,7 +164,7 @@ func TestAPeriodicQueryIsSentOnlyIfTheKernelAnswersIt(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			g := startOnFileServer(t)
 			table := "source " + filepath.Dir(g.iso) + " " + tt.mount + " 0 0\n"
-			if err := errors.Join(os.WriteFile(g.mountTable, []byte(table), 0o600), os.WriteFile(g.iso, nil, 0o600)); err != nil {
+			if err := errors.Join(os.WriteFile(g.MountTable, []byte(table), 0o600), os.WriteFile(g.iso, nil, 0o600)); err != nil {
 				t.Fatal(err)
 			}
 			if tt.isLinked {
@@ -172,8 +172,8 @@ func TestAPeriodicQueryIsSentOnlyIfTheKernelAnswersIt(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			g.refresh = func(string) error { return tt.refreshErr }
-			m, err := g.OpenMonitor(t.Context(), uuidN(1))
+			g.Refresh = func(string) error { return tt.refreshErr }
+			m, err := g.OpenMonitor(t.Context(), UUIDN(1))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -196,18 +196,18 @@ func TestALocalLinkToARemoteMediumIsFollowed(t *testing.T) {
 			share := t.TempDir()
 			second := filepath.Join(filepath.Dir(g.iso), "latest.iso")
 			if err := errors.Join(
-				os.WriteFile(g.mountTable, []byte("source "+share+" "+mount+" 0 0\n"), 0o600),
+				os.WriteFile(g.MountTable, []byte("source "+share+" "+mount+" 0 0\n"), 0o600),
 				os.WriteFile(share+"/debian.iso", nil, 0o600), os.Symlink(share+"/debian.iso", second), os.Symlink("latest.iso", g.iso),
 			); err != nil {
 				t.Fatal(err)
 			}
-			m, err := g.OpenMonitor(t.Context(), uuidN(1))
+			m, err := g.OpenMonitor(t.Context(), UUIDN(1))
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer m.Close()
 			_, err = qmp.On(m).QueryNamedBlockNodes(qmp.Periodic(t.Context()))
-			if mayAsk := g.mayAskForStatistics(t.Context(), uuidN(1)); qmp.IsWithheld(err) == wantSent || mayAsk != wantSent {
+			if mayAsk := g.MayAskForStatistics(t.Context(), UUIDN(1)); qmp.IsWithheld(err) == wantSent || mayAsk != wantSent {
 				t.Errorf("%s: the query returned %v, and block statistics are allowed: %v", mount, err, mayAsk)
 			}
 		})
@@ -223,47 +223,10 @@ func TestAnEnlargedDiskIsMeasuredOnceDespiteARemoteMedium(t *testing.T) {
 		}{{1 << 30, 0}, {5 << 30, 1}, {5 << 30, 0}} {
 			g.statistics.Store(0)
 			g.capacity.Store(step.capacity)
-			time.Sleep(sizesTTL + time.Second)
+			time.Sleep(inventory.SizesTTL + time.Second)
 			if _, err := g.Guests(t.Context()); err != nil || g.statistics.Load() != step.want {
 				t.Errorf("step %d: %d queries of block statistics (%v), want %d", i, g.statistics.Load(), err, step.want)
 			}
-		}
-	})
-}
-
-func TestAStalledMediumKeepsItsDigest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := startOnFileServer(t)
-		g.mediumSums.Store(g.iso, knownSum{sum: "abc"})
-		g.statShared <- struct{}{} // A call hangs.
-		if sum, err := g.MediumSum(t.Context(), g.iso); sum != "abc" || err != nil {
-			t.Errorf("got %q, %v, want the last digest", sum, err)
-		}
-	})
-}
-
-func TestLocalFilesDoNotWaitForAStalledFUSEMount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := startOnFileServer(t)
-		local := filepath.Join(t.TempDir(), "image")
-		ctx, resume := context.WithCancel(t.Context())
-		defer resume()
-		var isStalled atomic.Bool
-		g.statfs = func(dir string, s *syscall.Statfs_t) error {
-			if dir == filepath.Dir(g.iso) {
-				s.Type = fuseMagic
-				if isStalled.Load() {
-					<-ctx.Done()
-				}
-			}
-			return nil
-		}
-		g.onClusterFS(ctx, local)
-		g.onClusterFS(ctx, g.iso)
-		isStalled.Store(true)
-		g.onClusterFS(ctx, g.iso)
-		if _, err := g.stat(ctx, local); errors.Is(err, errMountHangs) {
-			t.Error(err)
 		}
 	})
 }
@@ -273,13 +236,13 @@ func TestAnEjectChangesOnlyTheSourceOfTheRunningDrive(t *testing.T) {
 	const drive = `<disk type='volume' device='cdrom'><source pool='isos' volume='debian.iso'/><backingStore/><target dev='sda'/><alias name='sata0-0-0'/></disk>`
 	synctest.Test(t, func(t *testing.T) {
 		var got string
-		d := hosting()
-		d.set(procLookupByUUID, func([]byte) reply { return reply{payload: dom(nil, "b", 1, 7)} })
-		d.set(procGetXML, func([]byte) reply {
-			return reply{payload: str(nil, strings.Replace(small("b", 1), "</devices>", drive+"</devices>", 1))}
+		d := Hosting()
+		d.Set(ProcLookupByUUID, func([]byte) Reply { return Reply{Payload: Dom(nil, "b", 1, 7)} })
+		d.Set(ProcGetXML, func([]byte) Reply {
+			return Reply{Payload: Str(nil, strings.Replace(SmallGuest("b", 1), "</devices>", drive+"</devices>", 1))}
 		})
-		d.set(procUpdateDevice, func(args []byte) reply { got = string(args); return reply{} })
-		if err := start(t, d).Eject(t.Context(), uuidN(1), "sda"); err != nil {
+		d.Set(procUpdateDevice, func(args []byte) Reply { got = string(args); return Reply{} })
+		if err := start(t, d).Eject(t.Context(), UUIDN(1), "sda"); err != nil {
 			t.Fatal(err)
 		}
 		const want, liveAndForce = `<disk type='file' device='cdrom'><target dev='sda'/><alias name='sata0-0-0'/></disk>`, "\x05"

@@ -3,14 +3,16 @@ package virt
 import (
 	"context"
 
-	"github.com/digitalocean/go-libvirt"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/virt/driver"
+	"ftagent/internal/machine/virt/storage"
+
+	"github.com/digitalocean/go-libvirt"
 )
 
 // IsSaved reports whether a guest has saved memory from virsh managedsave (virDomainHasManagedSaveImage).
 func (c *Client) IsSaved(ctx context.Context, uuid string) (saved bool, err error) {
-	err = c.onGuest(ctx, uuid, "look for the saved memory of", c.o.CallTimeout, func(lv link, dom libvirt.Domain) error {
+	err = c.daemon.OnGuest(ctx, uuid, "look for the saved memory of", c.daemon.CallTimeout(), func(lv driver.Link, dom libvirt.Domain) error {
 		has, err := lv.DomainHasManagedSaveImage(dom, 0)
 		saved = has != 0
 		return err
@@ -24,7 +26,7 @@ func (c *Client) SetSavedPair(ctx context.Context, uuid string, m ft.PairMetadat
 	if saved, err := c.IsSaved(ctx, uuid); err != nil || !saved {
 		return err
 	}
-	return c.onGuest(ctx, uuid, "set the metadata in the saved memory of", imageTimeout, func(lv link, dom libvirt.Domain) error {
+	return c.daemon.OnGuest(ctx, uuid, "set the metadata in the saved memory of", storage.ImageTimeout, func(lv driver.Link, dom libvirt.Domain) error {
 		doc, err := lv.DomainManagedSaveGetXMLDesc(dom, libvirt.DomainXMLSecure)
 		if err == nil {
 			doc, err = c.ReplacePair(doc, m)

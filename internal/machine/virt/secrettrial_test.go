@@ -4,22 +4,25 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	. "ftagent/internal/machine/virt/virttest"
+	"ftagent/internal/machine/virtxml/domainxml"
 )
 
 func TestATrialThatCannotOpenItsDiskHasNotPassed(t *testing.T) {
 	const procCreateXML, procIsActive, procDestroyFlags, internalError = 10, 150, 234, 1
 	for source, wantErr := range map[string]bool{`type='block'><source dev='/dev/vg/web'/>`: false, `type='file'><source file='/images/web'/>`: true} {
 		synctest.Test(t, func(t *testing.T) {
-			d := migrating(nil)
-			d.set(procIsActive, func([]byte) reply { return reply{payload: u32(nil, 0)} })
-			d.set(procDestroyFlags, func([]byte) reply { return reply{} })
-			d.set(procCreateXML, func(args []byte) reply {
+			d := Migrating(nil)
+			d.Set(procIsActive, func([]byte) Reply { return Reply{Payload: U32(nil, 0)} })
+			d.Set(procDestroyFlags, func([]byte) Reply { return Reply{} })
+			d.Set(procCreateXML, func(args []byte) Reply {
 				if strings.Contains(string(args), `relabel="no"`) {
-					return reply{code: internalError, message: "Could not open it: Permission denied"}
+					return Reply{Code: internalError, Message: "Could not open it: Permission denied"}
 				}
-				return reply{payload: dom(nil, "trial", 1, 7)}
+				return Reply{Payload: Dom(nil, "trial", 1, 7)}
 			})
-			replica, err := readDomain(`<domain type='kvm'><os><type>hvm</type></os><seclabel model='dac'><label>+1:+1</label></seclabel>` +
+			replica, err := domainxml.Read(`<domain type='kvm'><os><type>hvm</type></os><seclabel model='dac'><label>+1:+1</label></seclabel>` +
 				`<devices><disk ` + source + `<target dev='vda'/></disk></devices></domain>`)
 			if err != nil {
 				t.Fatal(err)

@@ -6,13 +6,16 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/virt/daemon"
+	"ftagent/internal/machine/virt/driver"
+	"ftagent/internal/machine/virtxml/domainxml"
+	"ftagent/internal/machine/virtxml/metadata"
 
 	"github.com/digitalocean/go-libvirt"
-	"libvirt.org/go/libvirtxml"
 )
 
 // Pair metadata is the element in a guest's libvirt XML in which ftagent stores the guest's role and the state of its protection.
-// pairxml.go defines its format.
+// Package metadata defines its format.
 
 // SetPair writes a guest's pair metadata to its live and its persistent definition, whichever exist. A nil p removes the
 // metadata, and malformed metadata is replaced.
@@ -21,12 +24,12 @@ import (
 // with metadata without replication state, unless the guest is no longer protected.
 func (c *Client) SetPair(ctx context.Context, uuid string, p *ft.PairMetadata) error {
 	if p != nil {
-		if err := checkPairMetadata(*p); err != nil {
+		if err := metadata.CheckPair(*p); err != nil {
 			return fmt.Errorf("the metadata of guest %s could not be set: %w", uuid, err)
 		}
 	}
-	return c.withTaskConn(ctx, func(k *conn) error {
-		dom, err := lookup(ctx, k, uuid)
+	return c.daemon.WithTaskConn(ctx, func(k *daemon.Conn) error {
+		dom, err := daemon.Lookup(ctx, k, uuid)
 		if err != nil {
 			return err
 		}
@@ -37,37 +40,37 @@ func (c *Client) SetPair(ctx context.Context, uuid string, p *ft.PairMetadata) e
 		var text libvirt.OptString // An empty text removes the element.
 		if p != nil {
 			// What a newer agent has added applies only to the same pair.
-			if old.pair == nil || old.pair.Name != p.Name {
-				old.newer = newerXML{}
+			if old.Metadata == nil || old.Metadata.Name != p.Name {
+				old.Newer = metadata.Newer{}
 			}
-			s, err := formatPairXMLOf(uuid, *p, old.newer)
+			s, err := metadata.FormatPairOf(uuid, *p, old.Newer)
 			if err != nil {
 				return fmt.Errorf("the metadata of guest %s could not be set: %w", uuid, err)
 			}
 			text = libvirt.OptString{s}
 		}
-		return c.setMetadata(ctx, k, dom, "set the metadata of guest "+dom.Name, text, pairPrefix, pairNamespace, old.definitions)
+		return c.setMetadata(ctx, k, dom, "set the metadata of guest "+dom.Name, text, metadata.PairPrefix, metadata.PairNamespace, old.definitions)
 	})
 }
 
 // DefinedWithoutPair reports whether the definition with which a guest starts next has no pair metadata.
 func (c *Client) DefinedWithoutPair(ctx context.Context, uuid string) (bool, error) {
 	doc, err := c.guestXML(ctx, uuid, libvirt.DomainXMLInactive)
-	return err == nil && !strings.Contains(doc, pairNamespace), err
+	return err == nil && !strings.Contains(doc, metadata.PairNamespace), err
 }
 
 // checkReplaceable returns the pair metadata that p would replace, and which of the guest's definitions exist. It returns an
 // error if the replacement would lose the guest's replication state (virDomainGetXMLDesc, virDomainIsActive,
 // virDomainIsPersistent).
-func checkReplaceable(ctx context.Context, k *conn, dom libvirt.Domain, p *ft.PairMetadata) (existingPair, error) {
-	r, err := call(ctx, k, "inspect guest "+dom.Name, func(lv link) (r existingPair, err error) {
+func checkReplaceable(ctx context.Context, k *daemon.Conn, dom libvirt.Domain, p *ft.PairMetadata) (existingPair, error) {
+	r, err := daemon.Call(ctx, k, "inspect guest "+dom.Name, func(lv driver.Link) (r existingPair, err error) {
 		doc, err := lv.DomainGetXMLDesc(dom, 0)
 		if err != nil {
 			return r, err
 		}
-		d, err := parseDomain(doc)
-		r.pairXML = d.pairXML
-		if err == nil && r.pair.LosesReplication(p) {
+		d, err := domainxml.Summarize(doc)
+		r.Pair = d.Pair
+		if err == nil && r.Metadata.LosesReplication(p) {
 			return r, libvirt.Error{Code: uint32(libvirt.ErrOperationInvalid), Message: "its metadata contains the state of its protection. Run ftctl unprotect first"}
 		}
 		return r, nil
@@ -81,45 +84,6 @@ func checkReplaceable(ctx context.Context, k *conn, dom libvirt.Domain, p *ft.Pa
 
 // existingPair holds a guest's current pair metadata, and says whether the guest has a live definition, a persistent one, or both.
 type existingPair struct {
-	pairXML
+	metadata.Pair
 	definitions libvirt.DomainModificationImpact
-}
-
-// AsStored returns the metadata as it would be read back after SetPair, which does not store every detail. Metadata that
-// SetPair would refuse is returned unchanged.
-func (*Client) AsStored(p ft.PairMetadata) ft.PairMetadata {
-	element, err := formatPairXML(p, newerXML{})
-	if err != nil {
-		return p
-	}
-	m, err := parsePairXML(strings.Replace(element, "<pair", `<pair xmlns="`+pairNamespace+`"`, 1))
-	if err != nil {
-		return p
-	}
-	return *m.pair
-}
-
-// WithPair adds pair metadata to a definition, unless the definition already has some.
-func (c *Client) WithPair(doc string, m ft.PairMetadata) (string, error) {
-	if current, err := parseDomain(doc); err != nil || current.pairXML.pair != nil {
-		return doc, err
-	}
-	return c.ReplacePair(doc, m)
-}
-
-// ReplacePair returns a definition whose pair metadata is replaced by m.
-func (*Client) ReplacePair(doc string, m ft.PairMetadata) (string, error) {
-	d, err := readDomain(doc)
-	if err != nil {
-		return "", err
-	}
-	metadata, err := formatPairXMLOf(d.UUID, m, newerXML{})
-	if err == nil {
-		metadata, err = withPairXML(d.Metadata, metadata)
-	}
-	if err != nil {
-		return "", err
-	}
-	d.Metadata = &libvirtxml.DomainMetadata{XML: metadata}
-	return marshal(d, doc)
 }

@@ -7,6 +7,9 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/virt/driver"
+	. "ftagent/internal/machine/virt/virttest"
+	"ftagent/internal/machine/virtxml/metadata"
 )
 
 func TestSetPair(t *testing.T) {
@@ -14,46 +17,46 @@ func TestSetPair(t *testing.T) {
 		procIsActive, procIsPersistent, procSetMetadata = 150, 151, 264
 		live, config                                    = 1, 2
 	)
-	colo := `<domain><name>g</name><uuid>x</uuid><metadata><p:pair xmlns:p='` + pairNamespace + `' name='p' role='primary' mechanism='colo' generation='3'/></metadata></domain>`
-	noJob := reply{payload: u32(u32(nil, 0), 0)}
+	colo := `<domain><name>g</name><uuid>x</uuid><metadata><p:pair xmlns:p='` + metadata.PairNamespace + `' name='p' role='primary' mechanism='colo' generation='3'/></metadata></domain>`
+	noJob := Reply{Payload: U32(U32(nil, 0), 0)}
 	pair := &ft.PairMetadata{Name: "p", Role: ft.RoleSecondary}
 	tests := []struct {
 		name               string
 		doc                string
 		active, persistent uint32
-		job, answer        reply
+		job, answer        Reply
 		pair               *ft.PairMetadata
 		flags              byte
 		err                error
 		text               string
 	}{
 		{name: "active", active: 1, persistent: 1, job: noJob, pair: pair, flags: live | config},
-		{name: "shut off", persistent: 1, job: reply{code: 55}, pair: pair, flags: config},
+		{name: "shut off", persistent: 1, job: Reply{Code: 55}, pair: pair, flags: config},
 		{name: "transient", active: 1, job: noJob, pair: pair, flags: live},
 		{name: "removed", active: 1, persistent: 1, job: noJob, flags: live | config},
-		{name: "nothing to remove", persistent: 1, job: noJob, answer: reply{code: 80}, flags: config},
-		{name: "leaves", active: 1, job: reply{payload: intParam(u32(u32(nil, 2), 1), "operation", 5)}, pair: pair, err: ErrMoving},
-		{name: "comes", active: 1, job: reply{code: 84}, pair: pair, err: ErrMoving},
+		{name: "nothing to remove", persistent: 1, job: noJob, answer: Reply{Code: 80}, flags: config},
+		{name: "leaves", active: 1, job: Reply{Payload: IntParam(U32(U32(nil, 2), 1), "operation", 5)}, pair: pair, err: ErrMoving},
+		{name: "comes", active: 1, job: Reply{Code: 84}, pair: pair, err: ErrMoving},
 		{name: "colo", doc: colo, persistent: 1, job: noJob, pair: pair, text: "the state of its protection"},
-		{name: "no answer", persistent: 1, job: noJob, answer: reply{hang: true}, pair: pair, flags: config, err: ErrNoAnswer, text: "did not answer within 5s: set the metadata"},
+		{name: "no answer", persistent: 1, job: noJob, answer: Reply{Hang: true}, pair: pair, flags: config, err: driver.ErrNoAnswer, text: "did not answer within 5s: set the metadata"},
 		{name: "not a pair", job: noJob, pair: &ft.PairMetadata{Name: "p"}, text: "is not a valid role"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d := migrating(nil)
+				d := Migrating(nil)
 				doc := tt.doc
 				if doc == "" {
-					doc = small("g", 1)
+					doc = SmallGuest("g", 1)
 				}
-				d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, doc)} })
-				d.set(procIsActive, func([]byte) reply { return reply{payload: u32(nil, tt.active)} })
-				d.set(procIsPersistent, func([]byte) reply { return reply{payload: u32(nil, tt.persistent)} })
-				d.set(procGetJobStats, func([]byte) reply { return tt.job })
+				d.Set(ProcGetXML, func([]byte) Reply { return Reply{Payload: Str(nil, doc)} })
+				d.Set(procIsActive, func([]byte) Reply { return Reply{Payload: U32(nil, tt.active)} })
+				d.Set(procIsPersistent, func([]byte) Reply { return Reply{Payload: U32(nil, tt.persistent)} })
+				d.Set(ProcGetJobStats, func([]byte) Reply { return tt.job })
 				var args []byte
-				d.set(procSetMetadata, func(a []byte) reply { args = a; return tt.answer })
+				d.Set(procSetMetadata, func(a []byte) Reply { args = a; return tt.answer })
 				c := start(t, d)
-				err := c.SetPair(t.Context(), uuidN(1), tt.pair)
+				err := c.SetPair(t.Context(), UUIDN(1), tt.pair)
 				if tt.err == nil && tt.text == "" {
 					if err != nil {
 						t.Fatal(err)

@@ -3,6 +3,9 @@ package virt
 import (
 	"testing"
 	"testing/synctest"
+
+	. "ftagent/internal/machine/virt/virttest"
+	"ftagent/internal/machine/virtxml/domainxml"
 )
 
 // A guest that runs on without a definition keeps the variables of its firmware and the state of its TPM. Nothing is left of
@@ -22,25 +25,22 @@ func TestUndefineKeepsWhatARunningGuestUses(t *testing.T) {
 		{0, "/nvram", "/nvram/web.fd", keepNVRAM | tpm},
 		{0, "/nvram", "/nvram/web.fd.ftagent-h2", nvram | tpm},
 		{0, "/srv", "/nvram/other.fd", keepNVRAM | tpm},
-		{0, tpmStateDir, "/nvram/web.fd", nvram | keepTPM},
+		{0, domainxml.TPMStateDir, "/nvram/web.fd", nvram | keepTPM},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			d := migrating(nil)
+			d := Migrating(nil)
 			var flags byte
-			d.set(procIsPersistent, func([]byte) reply { return reply{payload: u32(nil, 1)} })
-			d.set(procIsActive, func([]byte) reply { return reply{payload: u32(nil, test.active)} })
-			d.set(procAllStats, func([]byte) reply { return reply{payload: record(u32(nil, 1), "other", 2, -1, 5, 0, false)} })
-			d.set(procGetXML, func(args []byte) reply {
+			d.Set(ProcIsPersistent, func([]byte) Reply { return Reply{Payload: U32(nil, 1)} })
+			d.Set(procIsActive, func([]byte) Reply { return Reply{Payload: U32(nil, test.active)} })
+			d.Set(ProcAllStats, func([]byte) Reply { return Reply{Payload: Record(U32(nil, 1), "other", 2, -1, 5, 0, false)} })
+			d.Set(ProcGetXML, func(args []byte) Reply {
 				n := args[len(args)-9]
 				vars := map[byte]string{1: test.vars, 2: "/nvram/other.fd"}[n]
-				return reply{payload: str(nil, "<domain><name>g</name><uuid>"+uuidN(n)+"</uuid><os><nvram>"+vars+"</nvram></os></domain>")}
+				return Reply{Payload: Str(nil, "<domain><name>g</name><uuid>"+UUIDN(n)+"</uuid><os><nvram>"+vars+"</nvram></os></domain>")}
 			})
-			d.set(procUndefine, func(args []byte) reply { flags = args[len(args)-1]; return reply{} })
-			c := start(t, d)
-			c.mu.Lock()
-			c.pools.paths = []string{test.shared}
-			c.mu.Unlock()
-			if err := c.Undefine(t.Context(), uuidN(1)); err != nil {
+			d.Set(procUndefine, func(args []byte) Reply { flags = args[len(args)-1]; return Reply{} })
+			c := start(t, d, test.shared)
+			if err := c.Undefine(t.Context(), UUIDN(1)); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()
@@ -55,22 +55,22 @@ func TestUndefineKeepsWhatARunningGuestUses(t *testing.T) {
 func TestUndefineOnLibvirt8(t *testing.T) {
 	const procIsActive, procUndefine, tpmFlags = 150, 231, 32 | 64
 	synctest.Test(t, func(t *testing.T) {
-		d := migrating(nil)
-		d.set(procGetLibVersion, func([]byte) reply { return reply{payload: u64(nil, 8000000)} })
-		d.set(procIsPersistent, func([]byte) reply { return reply{payload: u32(nil, 1)} })
-		d.set(procIsActive, func([]byte) reply { return reply{payload: u32(nil, 0)} })
-		d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, "<domain/>")} })
-		d.set(procUndefine, func(args []byte) reply {
+		d := Migrating(nil)
+		d.Set(ProcGetLibVersion, func([]byte) Reply { return Reply{Payload: U64(nil, 8000000)} })
+		d.Set(ProcIsPersistent, func([]byte) Reply { return Reply{Payload: U32(nil, 1)} })
+		d.Set(procIsActive, func([]byte) Reply { return Reply{Payload: U32(nil, 0)} })
+		d.Set(ProcGetXML, func([]byte) Reply { return Reply{Payload: Str(nil, "<domain/>")} })
+		d.Set(procUndefine, func(args []byte) Reply {
 			if args[len(args)-1]&tpmFlags != 0 {
-				return reply{code: 8, message: "unsupported flags"}
+				return Reply{Code: 8, Message: "unsupported flags"}
 			}
-			return reply{}
+			return Reply{}
 		})
 		c := start(t, d)
-		if err := c.Undefine(t.Context(), uuidN(1)); err != nil {
+		if err := c.Undefine(t.Context(), UUIDN(1)); err != nil {
 			t.Error(err)
 		}
-		if got := c.UnableFor(t.Context(), uuidN(1)); got.Mirror == "" {
+		if got := c.UnableFor(t.Context(), UUIDN(1)); got.Mirror == "" {
 			t.Error("it would get a new one")
 		}
 	})
