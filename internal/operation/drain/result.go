@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
+	"ftagent/internal/operation/replicas"
 )
 
 // This file says what has stayed on the hosts.
@@ -23,7 +24,7 @@ const reportTimeout = 3 * time.Second
 
 // Finish records where the switched guests are. It returns an error if a step has failed, or if a guest that has a replica stays.
 func (d *Drainer) Finish(ctx context.Context, l Leader, r *operation.Run) error {
-	veto := d.Mover.Finish(ctx, l, r, d.moves)
+	veto := d.Mover.Finish(ctx, l, r)
 	var noMemory error
 	if len(d.staying) > 0 {
 		message := fmt.Sprintf("there is not enough memory to move %s off %s", phrase.SomeOf(d.staying), d.Target)
@@ -39,11 +40,6 @@ func (d *Drainer) Finish(ctx context.Context, l Leader, r *operation.Run) error 
 	}
 	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: %s", name, d.Target, why), "ftctl explain "+text.Shell(name))
 }
-
-// NoPlaceError is the error for replicas that stay, because no other host can take them.
-type NoPlaceError struct{ exitError }
-
-func (n *NoPlaceError) Unwrap() error { return n.exitError }
 
 // checkRemaining returns an error if a plan leaves replicas or group members on the hosts. s is the cluster before the plan.
 func (d *Drainer) checkRemaining(plan ft.Plan, s ft.Snapshot) error {
@@ -69,7 +65,7 @@ func (d *Drainer) checkRemaining(plan ft.Plan, s ft.Snapshot) error {
 		return nil
 	}
 	message := fmt.Sprintf("%s on %s: see NOT SOLVED above", phrase.CountOf(unplaced, "replica stays", "replicas stay"), d.Target)
-	return &NoPlaceError{exit.New(exit.Failed, message, "ftctl explain GUEST shows the reason for each host")}
+	return replicas.NoPlace(message, "ftctl explain GUEST shows the reason for each host")
 }
 
 // MemberStaying is a group member that a plan leaves on its host.
