@@ -21,7 +21,8 @@ func MaySwitch(p ft.PairStatus) error {
 	case !p.Mechanism.IsMirroredOrCOLO():
 		return &ft.Fault{Code: ft.FaultInput, Text: p.Called() + " is a replicated pair: switch it with its application's tools"}
 	case p.Suspended():
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: %v", p.Called(), p.Protection.Suspended), Hint: "try again when its backup has finished and it is protected"}
+		hint := fmt.Sprintf("when its backup has finished, run ftctl suspend-mirror %s --end; try again once it is protected", text.Shell(p.Called()))
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: %v", p.Called(), p.Protection.Suspended), Hint: hint}
 	case p.MovablePrimary() == nil:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " cannot be switched, because it is not running", Hint: "ftctl status " + text.Shell(p.Called())}
 	case p.Stopped == ft.ServiceDown && (p.Lost == ft.LostPrimary || p.Lost == ft.LostBoth):
