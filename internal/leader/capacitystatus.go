@@ -14,33 +14,35 @@ import (
 //
 // The state of the pair's protection is left alone. Its replica is in sync, so a shortage prevents no switchover or maintenance.
 
-// judgeCapacity returns a flaw if none of the replicas that protect the guest has the capacity to start it.
-func (c *statusBuilder) judgeCapacity() ft.Flaw {
-	guest, pair := &c.guestStatus, c.pairStatus
+// judgeCapacity returns a flaw if none of the replicas that protect the guest has the capacity to start it. It returns only
+// a reason if another replica has the capacity.
+func (c *statusBuilder) judgeCapacity() finding {
+	pair := c.pairStatus
 	if len(pair.Shortages) == 0 {
-		return ""
+		return finding{}
 	}
 	shortage := pair.Shortages[0]
-	guest.Reason = joinReasons(shortage.Reason, guest.Reason)
+	f := finding{reason: shortage.Reason}
 	hasCapacity := func(r ft.ReplicaStatus) bool { return c.isUsefulReplica(r) && pair.ShortageOn(r.Host) == nil }
 	if slices.ContainsFunc(c.protection.Replicas, hasCapacity) { // only a guest with a replica set lists its replicas
-		return ""
+		return f
 	}
+	f.flaw = ft.FlawCapacity
 	isShared := c.decision.view.Snapshot.Policy.Reserve == ft.ReserveOneFailure
 	switch other := c.hostWithCapacity(); {
 	case other == "":
-		guest.Detail = "no data is at risk; stop or move a guest on " + string(shortage.Host) + ", or add or reopen a host"
+		f.remedy = "no data is at risk; stop or move a guest on " + string(shortage.Host) + ", or add or reopen a host"
 	case isShared && c.awaitsGuests(other):
-		guest.Detail = "no data is at risk, and the guests of " + string(other) + " can return to it"
-		guest.Help.Line = summary.Command("ftctl failback --all", string(other), "")
+		f.remedy = "no data is at risk, and the guests of " + string(other) + " can return to it"
+		f.command.Line = summary.Command("ftctl failback --all", string(other), "")
 	case isShared:
-		guest.Detail = "no data is at risk, and another host has enough capacity"
-		guest.Help.Line = "ftctl rebalance"
+		f.remedy = "no data is at risk, and another host has enough capacity"
+		f.command.Line = "ftctl rebalance"
 	default:
-		guest.Detail = "no data is at risk, and another host has enough capacity"
-		guest.Help.Line = summary.Command("ftctl protect", guest.Name, " --to "+string(other)+" --move")
+		f.remedy = "no data is at risk, and another host has enough capacity"
+		f.command.Line = summary.Command("ftctl protect", c.guestStatus.Name, " --to "+string(other)+" --move")
 	}
-	return ft.FlawCapacity
+	return f
 }
 
 // awaitsGuests reports whether a guest that prefers a host is elsewhere, and has no open or failed failback. Such guests should

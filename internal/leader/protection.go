@@ -8,9 +8,24 @@ import (
 	"ftagent/internal/ft"
 )
 
-// This file decides for the status whether a running guest is protected, syncing, suspended or degraded, and why. Its functions
-// only look for a flaw in the failover that the loss of the guest's host would cause, and describe it. ft.IfLost.Protection then
-// derives the level. remedy.go adds what would fix a degraded guest.
+// This file decides for the status whether a running guest is protected, syncing, suspended or degraded, and why. The judge
+// functions look for a flaw in the failover that the loss of the guest's host would cause, and return it without changing the
+// status. ft.IfLost.Protection then derives the level. remedy.go adds what would fix a degraded guest.
+
+// finding is the result of a judge function. The zero value means that nothing is wrong.
+type finding struct {
+	// flaw is empty if the failover has no flaw, or if there would be no failover at all. There may be a reason even then.
+	flaw   ft.Flaw
+	reason string
+	cause  ft.HostID // the dead host that is to blame, if any
+	remedy string
+	// command is zero if no single command removes the flaw.
+	command ft.Command
+	// isUnreported is true if the only problem is that the guest's host has not reported its protection yet.
+	isUnreported bool
+	// correctsPair is true if the reason also replaces the one in the protection of the pair.
+	correctsPair bool
+}
 
 // findProtection sets the protection level of a running guest, and the reason if it is not fully protected.
 func (c *statusBuilder) findProtection() {
@@ -35,11 +50,25 @@ func (c *statusBuilder) findProtection() {
 		guest.Replica = cmp.Or(c.domain.metadata().Next, guest.Replica)
 		return
 	default:
-		pair.Flaw = c.judgeSecondaries()
+		c.recordFinding(c.judgeSecondaries())
 	}
 	guest.IfLost = c.ifHostIsLost()
 	guest.Protection = guest.IfLost.Protection()
 	pair.Flaw = guest.IfLost.Flaw
+}
+
+// recordFinding writes a finding into the status of the guest and its pair.
+func (c *statusBuilder) recordFinding(f finding) {
+	guest := &c.guestStatus
+	guest.Reason, guest.Cause = f.reason, f.cause
+	guest.Detail, guest.Help = f.remedy, f.command
+	c.pairStatus.Flaw = f.flaw
+	c.protectionIsUnreported = f.isUnreported
+	if f.correctsPair {
+		protection := c.protection
+		protection.Reason = f.reason
+		c.pairStatus.Protection = &protection
+	}
 }
 
 // ifHostIsLost predicts the loss of the guest's host, with the flaw that has been found so far.
@@ -47,30 +76,29 @@ func (c *statusBuilder) ifHostIsLost() ft.IfLost {
 	return c.status.IfLost(c.hosts, c.pairStatus, func(h ft.HostID) bool { return h == c.guestStatus.Host })
 }
 
-// judgeSecondaries returns the first flaw of the guest's failover, and sets the reason. It begins with the replication health that
-// the guest's host reports, and the placement.
-func (c *statusBuilder) judgeSecondaries() ft.Flaw {
-	guest, pair := &c.guestStatus, c.pairStatus
+// judgeSecondaries returns the first flaw of the guest's failover. It begins with the replication health that the guest's host
+// reports, and the placement.
+func (c *statusBuilder) judgeSecondaries() finding {
+	pair := c.pairStatus
 	// A replicated pair has no Protection, because only its application knows the state of its replication.
 	healthy := pair.Protection == nil || c.protection.State == ft.ProtectionProtected || c.protection.State == ft.ProtectionMoving
-	switch replica := cmp.Or(guest.Replica, c.domain.metadata().Peer.Host, c.formerPrimaryHost()); {
+	switch replica := cmp.Or(c.guestStatus.Replica, c.domain.metadata().Peer.Host, c.formerPrimaryHost()); {
 	case healthy && pair.Status != ft.PairConflict && ft.CountInSync(c.protection.Replicas) > 0: // only a guest with a replica set lists its replicas
 		return c.judgeSet()
 	case pair.Status != ft.PairConflict && c.stateOf(replica) == ft.StateDead:
-		guest.Reason, guest.Cause = fmt.Sprintf("the host of its replica, %s, is dead", replica), replica
+		return finding{flaw: ft.FlawReplica, reason: fmt.Sprintf("the host of its replica, %s, is dead", replica), cause: replica}
 	case !healthy && pair.Status != ft.PairConflict:
-		c.protectionIsUnreported = c.protection.Reason == "" && pair.Reason == ""
-		guest.Reason = cmp.Or(c.protection.Reason, pair.Reason, "its host has not reported yet how it is protected")
-		c.blameUnfitDevice()
+		return c.withUnfitDeviceBlamed(finding{
+			flaw:         ft.FlawReplica,
+			reason:       cmp.Or(c.protection.Reason, pair.Reason, "its host has not reported yet how it is protected"),
+			isUnreported: c.protection.Reason == "" && pair.Reason == "",
+		})
 	case pair.Status == ft.PairNonCompliant:
-		guest.Reason = pair.Reason
-		return ft.FlawPlacement
+		return finding{flaw: ft.FlawPlacement, reason: pair.Reason}
 	case pair.Status != ft.PairCompliant || pair.Reason != "":
-		guest.Reason = pair.Reason
-	default:
-		return c.judgeTakeover()
+		return finding{flaw: ft.FlawReplica, reason: pair.Reason}
 	}
-	return ft.FlawReplica
+	return c.judgeTakeover()
 }
 
 // firstRequestWait is how long after the start of a guest's protection the request for its first replica may still arrive.
@@ -127,42 +155,48 @@ func (c *statusBuilder) formerPrimaryHost() ft.HostID {
 	return ""
 }
 
-// judgeTakeover returns the first flaw of the failover of a guest whose secondary is in sync and correctly placed, and sets the
-// reason. It returns no flaw if there would be no failover at all, which the guest's IfLost already says.
-func (c *statusBuilder) judgeTakeover() ft.Flaw {
+// judgeTakeover returns the first flaw of the failover of a guest whose secondary is in sync and correctly placed. It returns only
+// a reason if there would be no failover at all, which the guest's IfLost already says.
+func (c *statusBuilder) judgeTakeover() finding {
 	guest, standby := &c.guestStatus, c.replica.guest
 	switch impact := guest.IfLost.Impact; {
 	case c.standbyIsPaused():
-		guest.Reason = fmt.Sprintf("its secondary is paused on %s", guest.Replica)
-		return ft.FlawReplica
+		return finding{flaw: ft.FlawReplica, reason: fmt.Sprintf("its secondary is paused on %s", guest.Replica)}
 	case standby.PromotionError != "":
-		guest.Reason, guest.Detail = standby.PromotionError, "correct its promotion program on "+string(guest.Replica)
-		return ft.FlawReplica
+		return finding{flaw: ft.FlawReplica, reason: standby.PromotionError, remedy: "correct its promotion program on " + string(guest.Replica)}
 	case impact == ft.ImpactLost:
-		guest.Reason = cmp.Or(c.protection.Unready, c.protection.Reason, "nothing could take over now")
+		return finding{reason: cmp.Or(c.protection.Unready, c.protection.Reason, "nothing could take over now")}
 	case impact == ft.ImpactNoMajority:
-		guest.Reason = fmt.Sprintf("without %s, too few voters are left for a failover", guest.Host)
+		return finding{reason: fmt.Sprintf("without %s, too few voters are left for a failover", guest.Host)}
 	case impact == ft.ImpactManual && c.status.Leader == nil:
-		guest.Reason = "a snapshot names no promotion program"
+		return finding{reason: "a snapshot names no promotion program"}
 	case impact == ft.ImpactManual:
-		guest.Reason = fmt.Sprintf("no promotion program on %s", guest.Replica)
-	default:
-		return c.judgeFailover()
+		return finding{reason: fmt.Sprintf("no promotion program on %s", guest.Replica)}
 	}
-	return ""
+	return c.judgeFailover()
 }
 
-// judgeFailover returns the first flaw of a failover that would take place, and sets the reason.
-func (c *statusBuilder) judgeFailover() ft.Flaw {
-	guest := &c.guestStatus
-	domain := c.domains[guest.Host]
-	if domain != "" && c.status.IfLost(c.hosts, c.pairStatus, func(h ft.HostID) bool { return c.domains[h] == domain }).Impact == ft.ImpactNoMajority {
-		guest.Reason = fmt.Sprintf("not protected against the loss of %v %s, which has most of the live voters", c.status.Level, domain)
+// judgeFailover returns the first flaw of a failover that would take place. The reason also mentions the risks that are no flaws,
+// except beside a running recovery instance.
+func (c *statusBuilder) judgeFailover() finding {
+	capacity := c.judgeCapacity()
+	capacity.reason = joinReasons(capacity.reason, c.riskOfDomainLoss())
+	if capacity.flaw != "" {
+		return capacity
 	}
-	for _, judge := range []func() ft.Flaw{c.judgeCapacity, c.judgeRecoveryInstances, c.judgeSetup} {
-		if flaw := judge(); flaw != "" {
-			return flaw
-		}
+	if rival := c.judgeRecoveryInstances(); rival.flaw != "" {
+		return rival
+	}
+	setup := c.judgeSetup()
+	setup.reason = joinReasons(setup.reason, capacity.reason)
+	return setup
+}
+
+// riskOfDomainLoss says that the loss of the guest's fault domain would leave too few voters, or returns an empty string.
+func (c *statusBuilder) riskOfDomainLoss() string {
+	domain := c.domains[c.guestStatus.Host]
+	if domain != "" && c.status.IfLost(c.hosts, c.pairStatus, func(h ft.HostID) bool { return c.domains[h] == domain }).Impact == ft.ImpactNoMajority {
+		return fmt.Sprintf("not protected against the loss of %v %s, which has most of the live voters", c.status.Level, domain)
 	}
 	return ""
 }

@@ -63,18 +63,20 @@ func WhyNoAutomaticStart(l *ledger.Ledger, uuid string) string {
 
 // judgeRecoveryInstances returns a flaw while a recovery instance runs with the guest's addresses. Clients may then write
 // to the recovery instance, and no replica has that data.
-func (c *statusBuilder) judgeRecoveryInstances() ft.Flaw {
+func (c *statusBuilder) judgeRecoveryInstances() finding {
 	guest, archives := &c.guestStatus, c.assessment.state.Ledger.ArchiveReports.Archives
 	for _, name := range slices.Sorted(maps.Keys(archives)) {
 		for _, instance := range archives[name].RecoveryInstances {
 			if instance.Of == guest.UUID && instance.Running {
-				guest.Reason = "it is also running as a recovery instance on the archive " + name
-				guest.Detail = phrase.ReturnCommands(guest.Name, instance.Name)
-				return ft.FlawRecoveryInstance
+				return finding{
+					flaw:   ft.FlawRecoveryInstance,
+					reason: "it is also running as a recovery instance on the archive " + name,
+					remedy: phrase.ReturnCommands(guest.Name, instance.Name),
+				}
 			}
 		}
 	}
-	return ""
+	return finding{}
 }
 
 // publishRecoveryInstances adds an alarm for each of an archive's recovery instances whose original exists in the cluster.

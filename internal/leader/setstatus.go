@@ -12,23 +12,21 @@ import (
 // judgeSet is judgeSecondaries for a guest with a replica set, which means that more than one replica was requested for it. At
 // least one replica must be in sync. It is enough that one such replica is outside the guest's fault domain and could take over.
 // Missing replicas are only mentioned in the reason.
-func (c *statusBuilder) judgeSet() ft.Flaw {
-	flaw := ft.FlawPlacement
-	guest, inSync := &c.guestStatus, ft.CountInSync(c.protection.Replicas)
+func (c *statusBuilder) judgeSet() (f finding) {
 	switch {
 	case !slices.ContainsFunc(c.protection.Replicas, c.isUsefulReplica):
-		guest.Reason = fmt.Sprintf("no replica in sync is known to be outside the fault domain of %s", guest.Host)
+		f = finding{flaw: ft.FlawPlacement, reason: fmt.Sprintf("no replica in sync is known to be outside the fault domain of %s", c.guestStatus.Host)}
 	case c.pairStatus.Status == ft.PairNonCompliant: // the placement violates a rule
-		guest.Reason = c.pairStatus.Reason
+		f = finding{flaw: ft.FlawPlacement, reason: c.pairStatus.Reason}
 	default:
-		flaw = c.judgeTakeover()
+		f = c.judgeTakeover()
 	}
-	if inSync < c.protection.Wanted {
-		guest.Reason = joinReasons(c.shortfallText(inSync), guest.Reason)
-	} else if _, crowded := c.decision.state.CrowdedSince[c.pairStatus.Name]; crowded && guest.Reason == "" {
-		guest.Reason = "two of its hosts share a fault domain, and could be farther apart; see ftctl rebalance"
+	if inSync := ft.CountInSync(c.protection.Replicas); inSync < c.protection.Wanted {
+		f.reason = joinReasons(c.shortfallText(inSync), f.reason)
+	} else if _, crowded := c.decision.state.CrowdedSince[c.pairStatus.Name]; crowded && f.reason == "" {
+		f.reason = "two of its hosts share a fault domain, and could be farther apart; see ftctl rebalance"
 	}
-	return flaw
+	return f
 }
 
 // isUsefulReplica reports whether a replica could take over after the loss of the guest's fault domain.

@@ -18,10 +18,8 @@ type setupFlaw struct {
 	command ft.Command // command is zero if no single command removes the flaw.
 }
 
-// judgeSetup returns the first flaw of the guest's setup. It sets the reasons of all of them, and the remedy for the first.
-func (c *statusBuilder) judgeSetup() (first ft.Flaw) {
-	guest := &c.guestStatus
-	var reasons string
+// judgeSetup returns the first flaw of the guest's setup with its remedy, and the reasons of all of them.
+func (c *statusBuilder) judgeSetup() (first finding) {
 	for _, found := range []struct {
 		kind ft.Flaw
 		setupFlaw
@@ -34,13 +32,11 @@ func (c *statusBuilder) judgeSetup() (first ft.Flaw) {
 		{ft.FlawLibvirtHook, c.libvirtHookFlaw()},
 		{ft.FlawTransient, c.transientFlaw()},
 	} {
-		reasons = joinReasons(reasons, found.reason)
-		if first == "" && found.reason != "" {
-			first = found.kind
-			guest.Detail, guest.Help = found.remedy, found.command
+		if first.flaw == "" && found.reason != "" {
+			first = finding{flaw: found.kind, remedy: found.remedy, command: found.command}
 		}
+		first.reason = joinReasons(first.reason, found.reason)
 	}
-	guest.Reason = joinReasons(reasons, guest.Reason)
 	return first
 }
 
@@ -57,20 +53,19 @@ func (c *statusBuilder) deviceFlaw() (f setupFlaw) {
 	return f
 }
 
-// blameUnfitDevice puts an unsupported device first in the reason of a guest whose replica is not ready, because the device may be
-// the cause. Its owner would otherwise supply what the replica's host is missing, such as an empty file for an NVDIMM.
-func (c *statusBuilder) blameUnfitDevice() {
-	guest, unfit := &c.guestStatus, c.domain.guest.Unfit
+// withUnfitDeviceBlamed puts an unsupported device first in the finding about a replica that is not ready, because the device may be
+// the cause. The guest's owner would otherwise supply what the replica's host is missing, such as an empty file for an NVDIMM.
+func (c *statusBuilder) withUnfitDeviceBlamed(f finding) finding {
+	unfit := c.domain.guest.Unfit
 	if unfit == "" {
-		return
+		return f
 	}
-	if !strings.Contains(guest.Reason, unfit) {
-		guest.Reason = joinReasons(unfit, guest.Reason)
+	if !strings.Contains(f.reason, unfit) {
+		f.reason = joinReasons(unfit, f.reason)
 	}
-	guest.Detail = c.deviceFlaw().remedy
-	protection := c.protection
-	protection.Reason = guest.Reason
-	c.pairStatus.Protection = &protection
+	f.remedy = c.deviceFlaw().remedy
+	f.correctsPair = true
+	return f
 }
 
 // operatorFlaw says why the guest's failover would wait for a person. It is no flaw that the operator has chosen to confirm failovers.
