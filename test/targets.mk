@@ -19,10 +19,12 @@ UNIT_TIMEOUT ?= 80m
 except = $$($(GO) list ./... | grep -vxF "$$($(GO) list $1)")
 LONG = $(call marked,long,./internal)
 # These packages share memory between goroutines, so make check runs them with the race detector.
-CONCURRENT := $(addprefix ./internal/,base/clock base/connlimit base/tcp cluster/... gossip host host/budget host/checkup host/copystate host/syncrep host/lease host/promote host/worker leader/control livemigrate machine/hostfs machine/virt/... relay/...)
+CONCURRENT := $(addprefix ./internal/,base/clock base/connlimit base/tcp cluster/... gossip host host/budget host/checkup host/copystate host/syncrep host/lease host/promote host/worker leader/control/... livemigrate machine/hostfs machine/virt/... relay/...)
+# DECIDERS are the pure packages of the leader.
+DECIDERS := leader $(filter-out leader/control,$(patsubst internal/%/doc.go,%,$(wildcard internal/leader/*/doc.go)))
 # make race skips the RACELESS packages, which either start no goroutines or only simulate whole clusters. It also skips the long
 # tests (RACE_SLOW), which the race detector makes five times slower.
-RACELESS := $(addprefix ./internal/,base/atomicfile base/enum base/text config fdmatrix ft ft/ownership ft/ledger ft/snapshot ft/wire leader hostinfo monitor/doctor planner sim/cluster) ./packaging/... ./test/protocol ./test/scenarios
+RACELESS := $(addprefix ./internal/,base/atomicfile base/enum base/text config fdmatrix ft ft/ownership ft/ledger ft/snapshot ft/wire $(DECIDERS) hostinfo monitor/doctor planner sim/cluster) ./packaging/... ./test/protocol ./test/scenarios
 RACE_SLOW = $(LONG)
 GOROUTINES = $(call marked,goroutines,./internal)
 # The tests of these packages run in virtual time, and need minutes of CPU time.

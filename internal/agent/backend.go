@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/host"
 	"ftagent/internal/host/checkup"
 	"ftagent/internal/leader/control"
+	"ftagent/internal/leader/control/voting"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/monitor/audit"
 )
@@ -19,7 +20,7 @@ import (
 // backend implements api.Backend by embedding the components that serve the API's requests.
 type backend struct {
 	control.API
-	control.VoterAPI
+	voting.VoterAPI
 	*guestAPI
 	*host.Host
 	moveAPI
@@ -138,7 +139,7 @@ func (b moveAPI) CheckArrival(ctx context.Context, _ ft.HostID, r wire.Reservati
 
 // Local returns an API client for this host's own agent, for use by the subcommands of ftagent.
 func Local(c *config.Config) (*api.Client, error) {
-	return api.NewClient(api.Options{Socket: c.API.Socket, Timeout: 3 * control.VoterTimeout})
+	return api.NewClient(api.Options{Socket: c.API.Socket, Timeout: 3 * voting.VoterTimeout})
 }
 
 // inputError returns the API error for an invalid request.

@@ -14,7 +14,7 @@ import (
 	"ftagent/internal/host"
 	"ftagent/internal/host/address"
 	"ftagent/internal/host/promote"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/contact"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/machine/virt"
 )
@@ -98,5 +98,5 @@ func (b *guestAPI) stranded(hypervisorFault string, guests []ft.Guest, seq uint6
 	if hypervisorFault != "" || !b.protection.Protects() {
 		return ""
 	}
-	return leader.StrandedGuests(guests, b.protection.RequiredReplicas().HasPendingOutdate, seq)
+	return contact.StrandedGuests(guests, b.protection.RequiredReplicas().HasPendingOutdate, seq)
 }

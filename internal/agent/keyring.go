@@ -9,7 +9,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader/control"
+	"ftagent/internal/leader/control/loop"
 )
 
 // This file changes the key that encrypts gossip, without interrupting gossip. The leader takes the keyring through a series of
@@ -37,7 +37,7 @@ func (b *keysAPI) adoptRing(k wire.Keyring) error {
 // ChangeKeyring begins a change of the gossip key, or continues one that has begun.
 func (b *keysAPI) ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wire.KeyringChange, error) {
 	if !b.lead.Leading() {
-		return wire.KeyringChange{}, control.ErrNotLeading
+		return wire.KeyringChange{}, loop.ErrNotLeading
 	}
 	if b.store == nil || len(b.gossipKeys) == 0 {
 		return wire.KeyringChange{}, errNoKeys

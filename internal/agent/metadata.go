@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/records"
 )
 
 // metadataTimeout is the timeout for writing the metadata of one guest.
@@ -32,7 +32,7 @@ func (b *guestAPI) setGuestPair(ctx context.Context, domain string, meta *ft.Pai
 		return inputError("no guest %q on %s", domain, b.Host)
 	}
 	defer b.reportSoon.kick()
-	if leader.IsRestoreObsolete(meta, guests[i].Pair) {
+	if records.IsRestoreObsolete(meta, guests[i].Pair) {
 		return nil
 	}
 	write := func() error { return b.protection.ReplacePair(ctx, guests[i], meta) }

@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/host/checkup"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/contact"
 	"ftagent/internal/leader/control"
 	"ftagent/internal/livemigrate"
 )
@@ -144,7 +145,7 @@ func (r *reporter) report(ctx context.Context, l ft.Leadership) time.Duration {
 		r.log.Warn().Err(err).Msg("could not publish this host's availability")
 	}
 	switch delivered := r.send(ctx, l, rep, begunAt); {
-	case leader.MissesHeartbeats(rep):
+	case contact.MissesHeartbeats(rep):
 		return leader.ReportMissing
 	case !delivered:
 		return leader.ReportAgain
@@ -244,7 +245,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		Availability: ft.Availability{
 			Host: r.Host, ReportVersion: ft.ReportVersion{Epoch: r.epoch, Seq: r.seq},
 			Capacity: observed.Capacity, Free: observed.Free, Hypervisor: observed.Detail, ResetAfter: resetAfter, Ordinary: ft.CountOrdinary(guests),
-			Held:     r.guests.protection.Protects() && leader.HoldsWrites(guests, r.acceptedGuests, r.guests.protection.RequiredReplicas().HasPendingOutdates()),
+			Held:     r.guests.protection.Protects() && contact.HoldsWrites(guests, r.acceptedGuests, r.guests.protection.RequiredReplicas().HasPendingOutdates()),
 			Stranded: r.guests.stranded(observed.Detail, guests, r.seq),
 		},
 		Labels: place.labels, Guests: guests, GuestsKnown: observed.GuestsKnown, Orders: orders,

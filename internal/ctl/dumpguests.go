@@ -5,7 +5,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/status"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -29,12 +29,12 @@ func withGuests(s ft.Snapshot, live ft.Status) ft.Snapshot {
 
 // statusOfSnapshot derives a status from a snapshot alone, without asking a leader.
 func statusOfSnapshot(s ft.Snapshot) ft.Status {
-	status := fdmatrix.Status(s)
-	summary.AddCapacity(&status, s)
-	status.WorstLoss = status.WorstOutage()
-	leader.PublishFromPairs(&status)
+	st := fdmatrix.Status(s)
+	summary.AddCapacity(&st, s)
+	st.WorstLoss = st.WorstOutage()
+	status.PublishFromPairs(&st)
 	if len(s.Guests)+len(s.Unheard) > 0 {
-		summary.Fill(&status, slices.Clone(s.Guests), s.Unheard)
+		summary.Fill(&st, slices.Clone(s.Guests), s.Unheard)
 	}
-	return status
+	return st
 }

@@ -14,7 +14,7 @@ import (
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/status"
 )
 
 var noLeader = &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known; retry"}
@@ -92,13 +92,13 @@ func TestVerdicts(t *testing.T) {
 	guest := func(state ft.Service) func(*ft.Status) {
 		return func(s *ft.Status) {
 			set(s, 1, ft.PairUnprotected)
-			leader.PublishFromPairs(s)
+			status.PublishFromPairs(s)
 			s.Guests[0].State, s.Guests[0].Name = state, "web"
 			s.Pairs[0].Stopped = state
 		}
 	}
 	bare := func(warn bool) func(*ft.Status) {
-		return func(s *ft.Status) { leader.PublishFromPairs(s); s.GuestCount.Unprotected, s.GuestCount.Warn = 2, warn }
+		return func(s *ft.Status) { status.PublishFromPairs(s); s.GuestCount.Unprotected, s.GuestCount.Warn = 2, warn }
 	}
 	strict := thresholds{critical: -1, maxAgeS: 60}
 	for _, tt := range []struct {
@@ -140,7 +140,7 @@ func TestVerdicts(t *testing.T) {
 		s := fine()
 		tt.change(&s)
 		if s.GuestCount == nil {
-			leader.PublishFromPairs(&s)
+			status.PublishFromPairs(&s)
 		}
 		if got, why := tt.limits.evaluate(s, false); got != tt.want || strings.Join(why, ", ") != tt.text {
 			t.Errorf("%s: %v %q, want %v %q", tt.name, got, why, tt.want, tt.text)
@@ -148,7 +148,7 @@ func TestVerdicts(t *testing.T) {
 	}
 	s := fine()
 	s.Leader = nil
-	leader.PublishFromPairs(&s)
+	status.PublishFromPairs(&s)
 	if got, _ := strict.evaluate(s, true); got != checkOK {
 		t.Errorf("a file has no leader: %v, want OK", got)
 	}

@@ -4,6 +4,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,7 +16,24 @@ var layers = strings.Fields(`base ft migrations fdmatrix planner config machine 
 	cmd packaging test`)
 
 // pure are the packages that take values and return values. They import only each other.
-const pure = "base/enum base/extent base/saturating base/text ft/... fdmatrix planner leader monitor/summary monitor/doctor"
+const pure = "base/enum base/extent base/saturating base/text ft/... fdmatrix planner monitor/summary monitor/doctor " + deciders
+
+// deciders are the pure packages of the leader, lowest first.
+const deciders = `leader/retry leader leader/voters leader/reported leader/contact leader/allowedhosts leader/view leader/assess leader/round
+	leader/verify leader/archives leader/hostloss leader/leases leader/stale leader/records leader/restores leader/starts
+	leader/movecapacity leader/replicas leader/compliance leader/plans leader/switchover leader/moves leader/failover leader/pause
+	leader/failback leader/rules leader/events leader/uptimerecord leader/status leader/decide`
+
+// leaderParts are all packages of the leader, lowest first. None imports a later one.
+var leaderParts = strings.Fields(deciders + `
+	leader/control/lookup leader/control/loop leader/control/fencing leader/control/voting leader/control/notifier leader/control/preflight
+	leader/control/backups leader/control/certexpiry leader/control`)
+
+// filesMax is how many files a package in one of the limitedTrees may have, without its tests.
+const (
+	filesMax     = 50
+	limitedTrees = "leader/... operation/... machine/..."
+)
 
 // xmlImports is all that the packages of machine/virtxml may import, except for each other and the pure packages. It keeps them from libvirt,
 // from the machine and from goroutines. Of diskimage they use only names and values, and of migrations only the conversion of metadata.
@@ -39,7 +57,7 @@ const (
 // forbidden are the imports that the layers would allow, but the design does not.
 var forbidden = []struct{ from, to, why string }{
 	{"host/... livemigrate", "leader/... planner fdmatrix", "a host does not decide for the cluster"},
-	{"ctl/... cmd/ftctl", "host/... machine/... hostinfo livemigrate leader/control agent", "ftctl only asks an agent"},
+	{"ctl/... cmd/ftctl", "host/... machine/... hostinfo livemigrate leader/control/... agent", "ftctl only asks an agent"},
 	{"agent/...", "ctl/...", "the daemon is no client of itself"},
 	{"ctl/... cmd/ftctl", "operation/engine", "only the leader runs operations"},
 	{"ctl/backup ctl/attend ctl/selftest ctl/ui", "ctl", "a group of commands gets what it needs from ctl as an argument"},
@@ -47,7 +65,8 @@ var forbidden = []struct{ from, to, why string }{
 	{families + " " + stepParts, "operation/engine operation/goals", "a goal does not know who runs it"},
 	{families + " " + stepParts, "base/clock", "only a run waits and retries"},
 	{stepParts, families, "the shared parts of steps know no goal"},
-	{"operation/... ctl/ui", "leader", "only a dump is assessed without an agent"},
+	{"operation/... ctl/ui", "leader/...", "only a dump is assessed without an agent"},
+	{"leader/status leader/events leader/uptimerecord", "leader/round", "what is shown to operators causes no action"},
 	{"host/... livemigrate", "machine/virt/... machine/virtxml/... machine/hostfs", "the simulator must be able to stand in for libvirt"},
 	{"machine/... agent/... cmd/...", "machine/virt/virttest machine/virtxml/xmltest", "they are for tests"},
 	{"host/syncrep relay/...", "machine/... hostinfo host/protect/...", "a held write can block libvirt and QEMU"},
@@ -111,6 +130,10 @@ func objection(pkg, path string) string {
 		return "it is in a higher layer"
 	case slices.Contains(virtParts, pkg) && slices.Index(virtParts, path) > slices.Index(virtParts, pkg):
 		return "it is a higher part of the client for libvirt"
+	case among("leader/...", pkg) && !slices.Contains(leaderParts, pkg):
+		return "it is missing in the list of the leader's packages"
+	case among("leader/...", pkg) && slices.Index(leaderParts, path) > slices.Index(leaderParts, pkg):
+		return "it is a higher part of the leader"
 	case among(pure, pkg) && !among(pure, path):
 		return "it is not pure"
 	}
@@ -151,10 +174,32 @@ func TestImportsKeepToTheLayers(t *testing.T) {
 	}
 }
 
+func TestPackagesStaySmall(t *testing.T) {
+	files := map[string]int{}
+	err := fs.WalkDir(os.DirFS(".."), ".", func(path string, _ fs.DirEntry, err error) error {
+		if strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
+			files[filepath.Dir(path)]++
+		}
+		return err
+	})
+	if err != nil || files["leader"] == 0 {
+		t.Fatalf("got %v and the counts %v, want the files of internal", err, files)
+	}
+	for pkg, count := range files {
+		if among(limitedTrees, pkg) && count > filesMax {
+			t.Errorf("%s has %d files without its tests, want at most %d", pkg, count, filesMax)
+		}
+	}
+}
+
 func TestWrongImportsAreFound(t *testing.T) {
 	for pkg, path := range map[string]string{
 		"leader/control": "ftagent/internal/host/lease",
 		"leader":         "ftagent/internal/base/clock",
+		"leader/view":    "ftagent/internal/leader/assess",
+		"leader/status":  "ftagent/internal/leader/round",
+		"leader/decide":  "ftagent/internal/leader/control/loop",
+		"leader/new":     "ftagent/internal/ft",
 		"host/lease":     "ftagent/internal/planner",
 		"ctl":            "ftagent/internal/machine/virt",
 		"agent":          "net/http",

@@ -31,7 +31,7 @@ type Availability struct {
 	// Held is true if the writes of a mirrored guest are waiting for its replica. Gossip delivers this to the leader even if no
 	// report gets through.
 	Held bool `json:"held,omitempty"`
-	// Stranded lists, in the encoding of leader.StrandedGuests, guests that cannot continue until their host reaches a leader. Unlike
+	// Stranded lists, in the encoding of contact.StrandedGuests, guests that cannot continue until their host reaches a leader. Unlike
 	// Held, it says nothing about the host's other guests.
 	Stranded string `json:"stranded,omitempty"`
 }

@@ -51,7 +51,7 @@ func (s ReplicationState) String() string { return replicationStateNames.Text(in
 func (s ReplicationState) isOneOf(set ...ReplicationState) bool { return slices.Contains(set, s) }
 
 // CanTakeOver reports whether the guest can be failed over to a secondary in this state. Whether a failover is safe right now
-// also depends on the primary; see leader.Judge.
+// also depends on the primary; see assess.Judge.
 func (s ReplicationState) CanTakeOver() bool { return s.isOneOf(ReplicaInSync, ReplicaStopped) }
 
 // WasInSync reports whether an instance's disks had all of the guest's writes at some time, and no resync has changed them

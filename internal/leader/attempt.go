@@ -1,8 +1,6 @@
 package leader
 
 import (
-	"cmp"
-	"maps"
 	"time"
 
 	"ftagent/internal/ft"
@@ -43,78 +41,29 @@ func (s State) Attempt(record ft.FailoverRecord) Attempt {
 	return Attempt{}
 }
 
-// Replies holds the errors that hosts have returned for failover requests, by pair. The errors arrive between Steps, so the
-// agent collects them. Methods that record a reply return a new map, and all methods accept a nil receiver.
-type Replies map[string]reply
-
-// reply holds the errors that were returned for the requests of one failover.
-type reply struct {
-	failoverID      string      // the ID of the failover
-	refusal         *ft.Refusal // a definite refusal: the instance does not serve
-	refusalTerm     ft.Term     // the Raft term of the refused request
-	failures        int         // the number of failed requests, after which the guest may nevertheless serve
-	lastError       string
-	withdrawRefusal string // why the host refuses to withdraw
+// Offer is a failover that may begin now. Its strings are those of the verdict that allows it.
+type Offer struct {
+	Failover       ft.Failover
+	ForceReason    string // why the failover needs --force
+	CheckAdvice    string // what an operator should check before confirming it
+	LosslessAdvice string // how to recover the guest with all of its data instead
+	// Ended is true if the primary's process has exited on a live host.
+	Ended bool
+	// StartFailure is the reason why the guest's own host could not start it. It is nil if no start was withdrawn.
+	StartFailure *ft.StartFailure
 }
 
-// Refused records a definite refusal of a request.
-func (r Replies) Refused(sent InstanceRequest, refusal *ft.Refusal) Replies {
-	return r.with(sent, func(entry *reply) { entry.refusal, entry.refusalTerm = refusal, sent.Request.Term })
+// Waiting explains to operators why the guests of a lost host have not been failed over yet: how the leader is making certain
+// that they have stopped, and how long that takes.
+type Waiting struct {
+	Host ft.HostID
+	Text string
 }
 
-// Failed records the error of a request to promote or withdraw a secondary.
-func (r Replies) Failed(sent InstanceRequest, err error) Replies {
-	return r.with(sent, func(entry *reply) { entry.failures, entry.lastError = entry.failures+1, err.Error() })
-}
-
-// Retried resets the count of a pair's failed promotions, because an operator has requested another attempt.
-func (r Replies) Retried(pair string) Replies {
-	all := maps.Clone(r)
-	if entry, ok := all[pair]; ok {
-		entry.failures, entry.lastError = 0, ""
-		all[pair] = entry
+// Trouble returns why the guest of an open failover is not running yet. It returns an empty string if nothing has gone wrong.
+func (s State) Trouble(record ft.FailoverRecord) string {
+	if attempt := s.Attempt(record); attempt.WaitReason != "" && !attempt.Queued {
+		return attempt.WaitReason
 	}
-	return all
-}
-
-// Stays records why a host refuses to withdraw.
-func (r Replies) Stays(sent InstanceRequest, why string) Replies {
-	return r.with(sent, func(entry *reply) { entry.withdrawRefusal = why })
-}
-
-// LastError returns why the target of a pair's open failover could not start the guest. It returns an empty string if no
-// request has failed.
-func (r Replies) LastError(record ft.FailoverRecord) string {
-	if !record.FailoverInProgress() {
-		return ""
-	}
-	return r.forFailover(*record.Failover).lastError
-}
-
-func (r Replies) with(sent InstanceRequest, change func(*reply)) Replies {
-	pair := cmp.Or(sent.Pair, sent.Request.Pair)
-	entry := r.entryFor(pair, sent.Request.Order)
-	change(&entry)
-	all := Replies{}
-	maps.Copy(all, r)
-	all[pair] = entry
-	return all
-}
-
-// forFailover returns the replies to the requests of one failover.
-func (r Replies) forFailover(f ft.Failover) reply { return r.entryFor(f.Pair, f.ID()) }
-
-func (r Replies) entryFor(pair, failover string) reply {
-	if entry := r[pair]; entry.failoverID == failover {
-		return entry
-	}
-	return reply{failoverID: failover}
-}
-
-// refusal returns the definite refusal of a failover in its present term, or nil.
-func (r Replies) refusal(f ft.Failover) *ft.Refusal {
-	if entry := r.forFailover(f); entry.refusalTerm == f.Term {
-		return entry.refusal
-	}
-	return nil
+	return s.Replies.LastError(record)
 }

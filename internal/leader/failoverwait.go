@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
@@ -12,30 +11,21 @@ import (
 // an agent that is cut off from the leader pauses its guests after fence_after, and a watchdog resets a host whose agent hangs.
 // A host's ResetAfter is the watchdog's timeout, or zero if no watchdog is armed.
 
-// pausedAfter returns how long a host must have been unreachable before its guests may run elsewhere, even with --force. After
+// PausedAfter returns how long a host must have been unreachable before its guests may run elsewhere, even with --force. After
 // this time a live agent has paused its guests, and an armed watchdog has reset a host whose agent could not. If nothing is
 // known about the host's watchdog from a report or from gossip, the leader assumes that one is armed.
-func (s State) pausedAfter(v *ft.View, h ft.HostID) time.Duration {
+func (s State) PausedAfter(v *ft.View, h ft.HostID) time.Duration {
 	reset := s.Settings.Failover.ResetAfter
 	if hv := v.Host(h); hv != nil && (hv.ReportVersion != (ft.ReportVersion{}) || hv.ResetAfter > 0) {
 		reset = hv.ResetAfter
 	}
-	return max(s.Settings.Failover.fenceAfter(), reset) + ft.FenceMargin
+	return max(s.Settings.Failover.FenceAfterOrDefault(), reset) + ft.FenceMargin
 }
 
-// lostAfter returns how long a host must have been unreachable before its guests may run elsewhere without --force. It is never
-// shorter than pausedAfter.
-func (s State) lostAfter(v *ft.View, h ft.HostID) time.Duration {
-	return max(s.Settings.Failover.promoteAfter(), s.pausedAfter(v, h))
-}
-
-// isLostLongEnough reports whether a host is dead, and has not reported to this leader for so long that none of its guests can still be
-// serving.
-func (d *decision) isLostLongEnough(h ft.HostID) bool {
-	if hv := d.view.Host(h); hv != nil && hv.State != ft.StateDead {
-		return false
-	}
-	return d.state.SilenceOf(d.now, d.view, h) >= d.state.lostAfter(d.view, h)
+// LostAfter returns how long a host must have been unreachable before its guests may run elsewhere without --force. It is never
+// shorter than PausedAfter.
+func (s State) LostAfter(v *ft.View, h ft.HostID) time.Duration {
+	return max(s.Settings.Failover.PromoteAfterOrDefault(), s.PausedAfter(v, h))
 }
 
 // StartsAfter returns the time from the loss of a host until its mirrored guests without a required replica can start
@@ -44,7 +34,7 @@ func (s Settings) StartsAfter(v *ft.View, h ft.HostID) time.Duration {
 	if h == v.Leadership.Leader {
 		v = &ft.View{}
 	}
-	return State{Settings: s}.lostAfter(v, h)
+	return State{Settings: s}.LostAfter(v, h)
 }
 
 // NeedsOperator reports whether the failover of a mirrored guest would need an operator although failovers are automatic. This
@@ -72,23 +62,4 @@ func (s Settings) RequiredStartsAfter(pairView *ft.PairView, t ft.Tolerance) tim
 		return s.Failover.Quiet + t.Extra()
 	}
 	return t.StartDelay()
-}
-
-// checkWaitedLongEnough checks how long the lost host has been unreachable. Before pausedAfter, the failover is unsafe because
-// the guest may still run. Between pausedAfter and lostAfter it needs --force: forceReason says why, and wait is the remaining
-// time.
-func (a *Assessment) checkWaitedLongEnough() (safety Safety, forceReason string, wait time.Duration) {
-	silence := a.hostSilence()
-	pausedAfter := a.state.pausedAfter(a.view, a.primaryHost)
-	lostAfter := a.state.lostAfter(a.view, a.primaryHost)
-	lastContactText := fmt.Sprintf("%s last responded %v ago", a.primaryHost, silence.Round(time.Second))
-	switch {
-	case silence < pausedAfter:
-		remaining := (pausedAfter - silence + time.Second - 1).Truncate(time.Second)
-		return safetyBy(fmt.Errorf("%s, and the guest may still be running there; try again in %v", lastContactText, remaining)), "", 0
-	case silence < lostAfter:
-		// Without arguments, safetyBy returns a safe result.
-		return safetyBy(), fmt.Sprintf("%s, less than failover.promote_after (%v)", lastContactText, lostAfter), lostAfter - silence
-	}
-	return safetyBy(), "", 0
 }

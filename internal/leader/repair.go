@@ -2,37 +2,27 @@ package leader
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader/retry"
 )
-
-// A repair gives a protected guest a new secondary after it has lost one, or after an operator has requested one. reprotect.go
-// plans the repairs. This file keeps what the leader remembers about each of them: how often it has failed, when to retry, and
-// which hosts to avoid. That memory is not stored, so a new leader starts afresh.
-//
-// A guest has a replica set if more than one replica was ever requested for it; Pair.Replicas is zero otherwise.
 
 const (
 	// repairDelayFirst is the delay after a guest's first failure to get a secondary. Each further delay is three times as long, up
 	// to repairDelayMax.
 	repairDelayFirst = 2 * time.Second
 	repairDelayMax   = 5 * time.Minute
-	// failuresBeforeAvoiding is the number of failures after which a host is avoided even if the cause may be temporary. This takes
+	// FailuresBeforeAvoiding is the number of failures after which a host is avoided even if the cause may be temporary. This takes
 	// about half a minute.
-	failuresBeforeAvoiding = 4
+	FailuresBeforeAvoiding = 4
 	// cancelledRepairDelay is the delay after an operator has cancelled a repair. It gives the operator time to pause the cluster or
 	// unprotect the guest.
 	cancelledRepairDelay = time.Minute
-	// repairProbation is how long a new secondary must last to count as a success. Otherwise the leader would copy to a failing
-	// disk forever.
-	repairProbation = 10 * time.Second
-	// electionTimeMax is the longest time for which a running cluster is expected to have no working leader.
-	electionTimeMax = time.Minute
 )
 
 // RepairState is the leader's memory of a guest that needs a secondary, or has just got one. It is discarded when the guest
@@ -68,159 +58,34 @@ type RepairState struct {
 	Joined time.Time
 }
 
-// nextRepairState returns the updated repair state of a guest, and false if the state can be discarded.
-func (d *decision) nextRepairState(pairView *ft.PairView) (RepairState, bool) {
-	repair, known := d.state.Repairs[pairView.Pair]
-	p := d.pairNow(pairView.Pair)
-	request := d.openRequest(pairView.Pair)
-	isRequested := request.Open() && d.canAddSecondary(pairView)
-	repair.NeedsSecondary = isRequested || d.lacksSecondary(pairView) && d.shouldReplaceSecondary(pairView)
-	repair.WaitReason = ""
-	repair.Until = time.Time{}
-	repair.ResyncsTo = ""
-	if !repair.NeedsSecondary {
-		if d.isProtected(pairView) && missingSecondaries(p) == 0 && repair.ProtectedSince.IsZero() {
-			repair.ProtectedSince, repair.AwaySince = d.now, time.Time{}
-		}
-		hasLasted := !repair.ProtectedSince.IsZero() && d.now.Sub(repair.ProtectedSince) >= repairProbation
-		if !known || hasLasted {
-			return repair, false
-		}
-		return repair, p.Primary != nil && p.Suspended == ""
-	}
-	if host, lost := d.newReplicaLostAtOnce(p, repair); lost {
-		repair = repair.afterFailure(d.now, host, ft.RefusedUnreachable, "its new replica was lost immediately")
-	} else if !repair.ProtectedSince.IsZero() || !known {
-		repair = RepairState{NeedsSecondary: true, Avoid: d.failedDisks(pairView.Pair), AwaySince: d.replicaLostAt(pairView)}
-	}
-	if request.Open() && !repair.Asked.Equal(request.At) {
-		repair = d.acceptRequest(request, repair)
-	}
-	// A host has become available, for example through ftctl discard. The failures on other hosts are no reason to let it wait.
-	if len(p.Namesakes) < repair.Namesakes {
-		repair.Failures = 0
-		repair.RetryAt = time.Time{}
-	}
-	repair.Namesakes = len(p.Namesakes)
-	repair.AwaySince = cmp.Or(repair.AwaySince, d.now)
-	if d.offlineFormerHost(pairView.Pair) == "" {
-		repair.AwaySince = time.Time{}
-	}
-	// A host that is offline gets another chance when it returns: its outage may have caused the failure, or a reboot may have
-	// fixed it.
-	repair.Avoid = slices.DeleteFunc(slices.Clone(repair.Avoid), func(h ft.HostID) bool { return stateOf(d.view, h) != ft.StateAlive })
-	return repair, true
-}
-
-// newReplicaLostAtOnce returns the host of the guest's newest replica, and true if that replica was lost within repairProbation. A replica
-// has not failed if a takeover has outdated or promoted it, if an operator has suspended mirroring, or if the guest's own images were
-// changed, for example by a rollback.
-func (d *decision) newReplicaLostAtOnce(p *ft.Pair, repair RepairState) (ft.HostID, bool) {
-	if s := findInstance(d.instances(p.Name), *p.Primary).metadata().Suspended; s != nil && (s.Why != "" || s.By != "") {
-		return "", false
-	}
-	f := d.state.Ledger.FailoverRecord(p.Name).Failover
-	takenOverSince := func(at time.Time) bool { return f != nil && (f.Ended.IsZero() || !f.Ended.Before(at)) }
-	if p.Replicas == 0 {
-		isRecent := !repair.ProtectedSince.IsZero() && d.now.Sub(repair.ProtectedSince) < repairProbation
-		return p.Former, isRecent && !takenOverSince(repair.ProtectedSince)
-	}
-	joinedRecently := repair.Newest != "" && d.now.Sub(repair.Joined) < repairProbation
-	return repair.Newest, joinedRecently && !p.HasSecondaryOn(repair.Newest) && !takenOverSince(repair.Joined)
-}
-
-// recordSuccess remembers that a move has given a guest with a set one more replica.
-func (d *decision) recordSuccess(m ft.Move) {
-	if repair, known := d.state.Repairs[m.Pair]; known {
-		repair.Newest = m.To
-		repair.Joined = d.now
-		repair.Unfit = nil
-		d.state.Repairs[m.Pair] = repair
-	}
-}
-
-// replicaLostAt returns when the ledger outdated a guest's replica, so that a new leader can continue the wait for the replica's host.
-// It returns the zero time if that wait would be long over. The guest or the cluster was then off in the meantime, and the wait
-// starts again to give the host time to boot.
-func (d *decision) replicaLostAt(pairView *ft.PairView) time.Time {
-	lost := findInstance(d.instances(pairView.Pair), *d.pairNow(pairView.Pair).Primary).setMembers().On(d.offlineFormerHost(pairView.Pair))
-	at := d.state.Ledger.FailoverRecord(pairView.Pair).OutdatedAt(cmp.Or(lost.Generation, pairView.Protection.Generation))
-	if at.After(d.now) || d.ago(at) > d.state.Settings.Reprotect.RebuildAfter+electionTimeMax { // the clock of another leader may be ahead
-		return time.Time{}
-	}
-	return at
-}
-
-// failedDisks returns the hosts that a guest has left because its disk there had failed.
-func (d *decision) failedDisks(pair string) (hosts []ft.HostID) {
-	for _, s := range d.instances(pair) {
-		if s.metadata().LocalDiskFailure != "" {
-			hosts = append(hosts, s.host.Host)
-		}
-	}
-	return hosts
-}
-
-// recordFailure remembers that a move has not given a guest its secondary.
-func (d *decision) recordFailure(m ft.Move, phase ft.MovePhase, code, detail string) {
-	if phase == ft.MoveSkipped && code != codeCancelled {
-		code = ft.RefusedBusy // the destination was never asked, so it is not to blame
-	}
-	before, p := d.state.Repairs[m.Pair], d.pairNow(m.Pair)
-	why := strings.TrimPrefix(cmp.Or(detail, code), "on "+string(m.To)+", ")
-	repair := before.afterFailure(d.now, m.To, code, fmt.Sprintf("its replica could not be created on %s; %s", m.To, why))
-	if code == ft.RefusedOverwrite {
-		repair.CannotKeep = withHostAdded(repair.CannotKeep, m.To)
-	}
-	hasUsefulImages := p != nil && slices.Contains(p.Formers(), m.To) && d.isWorthWaiting(p)
-	mayRecover := !needsOtherHost(code) && d.ago(repair.FailingSince) < d.state.Settings.Reprotect.RebuildAfter
-	if hasUsefulImages && mayRecover {
-		repair.Avoid = before.Avoid // the host gets as much time as if it were offline
-	}
-	d.state.Repairs[m.Pair] = repair
-}
-
-// shrinkFailed delays the next attempt to remove a replica.
-func (d *decision) shrinkFailed(m ft.Move, code, detail string) {
-	if code != codeCancelled {
-		code = ft.RefusedBusy // no host is to be avoided
-	}
-	d.state.Repairs[m.Pair] = d.state.Repairs[m.Pair].afterFailure(d.now, m.From, code, detail)
-}
-
-// afterFailure returns the state after a failure on a host.
-func (w RepairState) afterFailure(now time.Time, host ft.HostID, code, text string) RepairState {
+// AfterFailure returns the state after a failure on a host.
+func (w RepairState) AfterFailure(now time.Time, host ft.HostID, code, text string) RepairState {
 	w.Failures++
 	w.FailingSince = cmp.Or(w.FailingSince, now)
 	w.Newest = ""
 	w.ProtectedSince = time.Time{}
 	w.Failure = text
 	w.NoHostReason = ""
-	w.RetryAt = now.Add(tripledDelay(repairDelayFirst, w.Failures, repairDelayMax))
-	options := retryOptionsOf(code)
+	w.RetryAt = now.Add(retry.TripledDelay(repairDelayFirst, w.Failures, repairDelayMax))
+	options := retry.OptionsOf(code)
 	switch {
-	case code == codeCancelled, code == ft.RefusedAborted:
+	case code == retry.CodeCancelled, code == ft.RefusedAborted:
 		w.RetryAt = now.Add(cancelledRepairDelay)
-	case options.canRepeat && !options.canGoElsewhere: // it is not that host's fault
-	case needsOtherHost(code), w.Failures >= failuresBeforeAvoiding:
-		w.Avoid = withHostAdded(w.Avoid, host)
+	case options.CanRepeat && !options.CanGoElsewhere: // it is not that host's fault
+	case retry.NeedsOtherHost(code), w.Failures >= FailuresBeforeAvoiding:
+		w.Avoid = WithHostAdded(w.Avoid, host)
 	}
 	return w
 }
 
-// needsOtherHost reports whether a repair that failed with the given code should try another host at once. This includes a lack
-// of capacity: in a plan other moves may free some up, but nothing does so for a repair.
-func needsOtherHost(code string) bool {
-	return retryOptionsOf(code).refusesPermanently() || code == ft.RefusedCapacity
-}
-
-func withHostAdded(hosts []ft.HostID, more ft.HostID) []ft.HostID {
+// WithHostAdded returns a sorted copy of a list of hosts that includes one more.
+func WithHostAdded(hosts []ft.HostID, more ft.HostID) []ft.HostID {
 	return slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(hosts), more))))
 }
 
-// afterNoHostFound returns the state after a plan has found no host. If hosts were being avoided, the next plan tries them again.
+// AfterNoHostFound returns the state after a plan has found no host. If hosts were being avoided, the next plan tries them again.
 // Otherwise the next attempt is aligned to LookEvery, so that all guests without a host are planned for together.
-func (w RepairState) afterNoHostFound(now time.Time, why string) RepairState {
+func (w RepairState) AfterNoHostFound(now time.Time, why string) RepairState {
 	if len(w.Avoid) == 0 {
 		w.NoHostReason = why
 		w.WaitReason = why
@@ -271,6 +136,23 @@ func (s State) Explain(pair string, p ft.PairProtection) ft.PairProtection {
 		p.Reason = repair.WaitReason
 	default:
 		p.Reason += "; " + repair.WaitReason
+	}
+	return p
+}
+
+// Progress returns the progress of the replica request for a pair. The ledger l may be newer than the one in the state.
+func (s State) Progress(l *ledger.Ledger, pair string) wire.ReplicaProgress {
+	p := wire.ReplicaProgress{ReplicaRequest: l.Request(pair)}
+	if i := l.Run.NewReplica(pair); i >= 0 && (!l.Run.Moves[i].Phase.Ended() || l.Run.Ref(i).Follows(p.After)) {
+		p.Plan, p.Move = l.Run.Plan.ID, l.Run.Ref(i)
+	}
+	if p.State == "" {
+		p.State, p.Why = ft.RequestWithdrawn, "the leader has no request for it, because its protection was ended"
+	}
+	if repair := s.Repairs[pair]; p.Open() && repair.Asked.Equal(p.At) {
+		planIsRunning := l.Run != nil && l.Run.Outcome == ft.RunRunning
+		p.Waits = repair.WaitReason
+		p.Held = repair.Held && (l.Controls.Pause != nil || planIsRunning)
 	}
 	return p
 }

@@ -66,13 +66,17 @@ const (
 	DefaultMaxUnprotected = 1
 )
 
-func (s Settings) attempts() int { return orElse(s.Attempts, DefaultAttempts) }
+// AttemptsMax returns the maximum number of attempts per move.
+func (s Settings) AttemptsMax() int { return orElse(s.Attempts, DefaultAttempts) }
 
-func (s Settings) maxUnprotected() int { return orElse(s.MaxUnprotected, DefaultMaxUnprotected) }
+// UnprotectedMax returns how many COLO pairs moves may leave unprotected at the same time.
+func (s Settings) UnprotectedMax() int { return orElse(s.MaxUnprotected, DefaultMaxUnprotected) }
 
-func (b Brake) share() float64 { return orElse(b.Share, DefaultBrakeShare) }
+// ShareOrDefault returns the share of the hosts whose loss engages the brake.
+func (b Brake) ShareOrDefault() float64 { return orElse(b.Share, DefaultBrakeShare) }
 
-func (b Brake) window() time.Duration { return orElse(b.Within, DefaultBrakeWithin) }
+// Window returns the time within which the hosts must be lost to engage the brake.
+func (b Brake) Window() time.Duration { return orElse(b.Within, DefaultBrakeWithin) }
 
 // orElse returns v, or other if v is the zero value.
 func orElse[T comparable](v, other T) T {
@@ -81,4 +85,25 @@ func orElse[T comparable](v, other T) T {
 		return other
 	}
 	return v
+}
+
+// Reprotection configures how the leader replaces the lost secondaries of protected guests ([protect] in ftagent.toml).
+type Reprotection struct {
+	// Always makes the leader replace every lost secondary, in every mode. If it is false, ShouldReplaceSecondary decides for
+	// each guest.
+	Always bool
+	// RebuildAfter is how long a guest waits for the host of its replica to return, before it gets a replica elsewhere.
+	RebuildAfter time.Duration
+}
+
+// StartSettings limit how long a guest waits for the guests that it must start after.
+type StartSettings struct {
+	Delay   time.Duration // how long a guest must have run to count as up if no guest agent connects
+	Timeout time.Duration // the time after which a waiting guest starts regardless
+}
+
+// Verify is the schedule of verifications ([verify] in ftagent.toml).
+type Verify struct {
+	Every   time.Duration // the interval; zero means never
+	Windows []ft.Window   // when a verification may begin; empty means at any time
 }

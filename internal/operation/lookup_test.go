@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/status"
 )
 
 func TestLookup(t *testing.T) {
@@ -19,7 +19,7 @@ func TestLookup(t *testing.T) {
 		line("Windows-10", "Windows 10", "Windows 10"), line("guest-1f", "数据库", "数据库"), off, db,
 		line("web", "shop", "web"), line("web-2e", "web", "web"), line("old", "new", "old"), line("b", "twin", "twin"), line("c", "twin", "twin"),
 	}}
-	leader.PublishFromPairs(&s)
+	status.PublishFromPairs(&s)
 	for _, tt := range []struct{ why, name, want string }{
 		{"the guest's name", "Windows 10", "Windows-10"},
 		{"the pair's name", "Windows-10", "Windows-10"},

@@ -12,7 +12,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/switchover"
 	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
@@ -127,7 +127,7 @@ func (a *Agent) apply(ctx context.Context, id, by string) error {
 		return unknownPlan(id)
 	}
 	if a.isPlanRunning() {
-		return leader.BusyFault(a.Ledger.Run)
+		return switchover.BusyFault(a.Ledger.Run)
 	}
 	if err := a.checkNotPaused(); err != nil || api.IsDryRun(ctx) {
 		return err

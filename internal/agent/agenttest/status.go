@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/status"
 )
 
 const unsettledReason = "hosts joined or left less than 2s ago"
@@ -48,7 +49,7 @@ func WithGuestList(s ft.Status) ft.Status {
 		s.GuestCount = &ft.GuestCount{}
 	default:
 		s.Pairs, s.Hosts = slices.Clone(s.Pairs), slices.Clone(s.Hosts)
-		leader.PublishFromPairs(&s)
+		status.PublishFromPairs(&s)
 	}
 	return s
 }
@@ -78,7 +79,7 @@ func (a *Agent) listGuests(s *ft.Status) {
 			v.Hosts = append(v.Hosts, ft.HostView{Host: g.Host, Known: true, Guests: []ft.Guest{{Name: g.Name, UUID: "uuid-" + g.Name, State: ft.GuestRunning}}})
 		}
 	}
-	leader.Publish(s, time.Time{}, leader.State{}, &v)
+	status.Publish(s, time.Time{}, leader.State{}, &v)
 	for i, g := range s.Guests {
 		if g.Kind == ft.MechanismMirror.String() { // Its host would have reported that.
 			s.Guests[i].Autostart = new(false)

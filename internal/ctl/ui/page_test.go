@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/status"
 )
 
 // The most important lines come first.
@@ -38,7 +38,7 @@ PAIR   PRIMARY   SECONDARY   STATUS     WHY
 db     -         -           conflict   two primaries
 `
 	p := &Page{}
-	leader.PublishFromPairs(&s)
+	status.PublishFromPairs(&s)
 	p.Status(s, "")
 	if diff := cmp.Diff(want, p.String()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -50,7 +50,7 @@ func TestColorsKeepTheColumns(t *testing.T) {
 	plain, colored := &Page{}, &Page{color: true}
 	for _, p := range []*Page{plain, colored} {
 		s := cluster(3, 2)
-		leader.PublishFromPairs(&s)
+		status.PublishFromPairs(&s)
 		p.Status(s, "")
 		p.PlanText(twoMoves, nil)
 		p.Hosts([]ft.HostStatus{{Host: ft.Host{Name: "host-a", State: ft.StateDead, Cordoned: true}}}, nil)

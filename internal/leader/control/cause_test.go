@@ -5,7 +5,9 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
+	"ftagent/internal/leader/moves"
+	"ftagent/internal/leader/switchover"
 	"ftagent/internal/planner"
 )
 
@@ -16,8 +18,8 @@ func TestFaultsNameTheirCause(t *testing.T) {
 		view := *v
 		view.Snapshot.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismCOLO}}
 		view.Protected = []ft.PairView{{Pair: "web", Protection: ft.PairProtection{State: state, Generation: generation}}}
-		verdict := leader.Verdict{Alive: true, Failover: ft.Failover{To: to, Generation: 1}}
-		_, err := leader.PlannedFailover(&ledger.Ledger{}, &view, "web", verdict, false)
+		verdict := assess.Verdict{Alive: true, Failover: ft.Failover{To: to, Generation: 1}}
+		_, err := switchover.PlannedFailover(&ledger.Ledger{}, &view, "web", verdict, false)
 		return err
 	}
 	_, noPair := planner.Plan(ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy(), Hosts: []ft.Host{{Name: "host-a", State: ft.StateAlive}}}, planner.Options{Protect: planner.ProtectOptions{Pairs: []string{"web"}}})
@@ -26,8 +28,8 @@ func TestFaultsNameTheirCause(t *testing.T) {
 		want ft.Cause
 	}{
 		"plan, unsettled":     {checkSettled(unsettled), ft.CauseUnsettled},
-		"apply, unsettled":    {leader.CheckPlan(unsettled, ft.Plan{}, nil), ft.CauseUnsettled},
-		"apply, another runs": {leader.BusyFault(&ft.Run{}), ft.CauseInPlan},
+		"apply, unsettled":    {moves.CheckPlan(unsettled, ft.Plan{}, nil), ft.CauseUnsettled},
+		"apply, another runs": {switchover.BusyFault(&ft.Run{}), ft.CauseInPlan},
 		"plan, no pair":       {noPair, ft.CauseNoPair},
 		"drill, unsettled":    {drill(unsettled, "host-b", ft.ProtectionProtected, 1), ft.CauseUnsettled},
 		"drill, no secondary": {drill(&ft.View{}, "", ft.ProtectionProtected, 1), ft.CauseCatchingUp},

@@ -15,6 +15,8 @@ import (
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
 )
 
 // This file implements "ftctl config". The cluster settings are stored in the ledger (the cluster state that the voters
@@ -48,7 +50,7 @@ func (b API) ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.Confi
 	before := ft.SettingsState{Values: committed.Settings}
 	after := ft.SettingsState{Values: committed.Settings.With(changes)}
 	if err := l.live.File().CheckClusterSettings(after.Values); err != nil {
-		return wire.ConfigChanged{}, badInput("%v", err)
+		return wire.ConfigChanged{}, lookup.BadInput("%v", err)
 	}
 	response := l.describeChange(slices.Sorted(maps.Keys(changes)), before, after)
 	if !response.Changed {
@@ -59,7 +61,7 @@ func (b API) ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.Confi
 	}
 	entry := ledger.Entry{Kind: ledger.EntryObserved, Settings: changes, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}}
 	if err := l.Write(ctx, entry); err != nil {
-		return wire.ConfigChanged{}, writeFault(err, "the settings have changed")
+		return wire.ConfigChanged{}, loop.WriteFault(err, "the settings have changed")
 	}
 	l.adoptSettings()
 	return response, nil
@@ -69,22 +71,22 @@ func (b API) ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.Confi
 // this version does not know may still be removed from the stored settings.
 func requestedSettings(r wire.ConfigRequest, stored ft.ClusterSettings) (ft.ClusterSettings, error) {
 	if len(r.Set)+len(r.Unset) == 0 {
-		return nil, badInput("a request must set or unset at least one setting")
+		return nil, lookup.BadInput("a request must set or unset at least one setting")
 	}
 	changes := ft.ClusterSettings{}
 	for _, key := range slices.Sorted(maps.Keys(r.Set)) {
 		value, err := config.ClusterValue(key, r.Set[key])
 		if err != nil {
-			return nil, badInput("%v", err)
+			return nil, lookup.BadInput("%v", err)
 		}
 		changes[key] = value
 	}
 	for _, key := range r.Unset {
 		if err := config.CheckClusterKey(key); err != nil && stored[key] == "" {
-			return nil, badInput("%v", err)
+			return nil, lookup.BadInput("%v", err)
 		}
 		if changes[key] != "" {
-			return nil, badInput("%s cannot be both set and unset", key)
+			return nil, lookup.BadInput("%s cannot be both set and unset", key)
 		}
 		changes[key] = ""
 	}

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -68,7 +69,7 @@ func configuredGuest(committed *ledger.Ledger, v *ft.View, status *ft.GuestStatu
 	}
 	guest.Priority = record.Start.Priority
 	guest.Hosts = record.Hosts
-	guest.Settings = settingsOf(guestOn(v, guest.Host, guest.UUID), record.LastKnown)
+	guest.Settings = settingsOf(lookup.GuestOn(v, guest.Host, guest.UUID), record.LastKnown)
 	guest.Unrequested = status.Replica == "" && needsReplicaRequest(committed, v, record)
 	return guest
 }
@@ -104,7 +105,7 @@ func withUnlistedGuests(guests []wire.ConfiguredGuest, committed *ledger.Ledger,
 		}
 	}
 	for _, instance := range instancesOf(v, isInReplicatedPair) {
-		add(wire.ConfiguredGuest{Name: instance.domain, UUID: instance.uuid, Host: instance.host})
+		add(wire.ConfiguredGuest{Name: instance.Domain, UUID: instance.Uuid, Host: instance.Host})
 	}
 	for _, uuid := range slices.Sorted(maps.Keys(committed.RuleGuests)) {
 		remembered := committed.RuleGuests[uuid]
@@ -117,7 +118,7 @@ func withUnlistedGuests(guests []wire.ConfiguredGuest, committed *ledger.Ledger,
 	return guests
 }
 
-func isInReplicatedPair(g *ft.Guest) bool { return g.Pair != nil && !isCopy(g) }
+func isInReplicatedPair(g *ft.Guest) bool { return g.Pair != nil && !lookup.IsCopy(g) }
 
 func configuredGroups(v *ft.View) (groups []ft.GroupMetadata) {
 	for _, g := range v.Snapshot.Groups {

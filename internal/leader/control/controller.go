@@ -1,4 +1,4 @@
-// Package control runs the cluster's leader. Package leader decides what to do, as a pure function. This package feeds it with
+// Package control runs the cluster's leader. Package decide determines what to do, as a pure function. This package feeds it with
 // the hosts' reports, executes its decisions, and answers the API requests that only the leader or a voter can answer.
 //
 // The ledger, which appears throughout, is the cluster state that the voters replicate with Raft. A view is the leader's
@@ -10,7 +10,6 @@ import (
 	"crypto/x509"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -25,13 +24,22 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/backups"
+	"ftagent/internal/leader/control/certexpiry"
+	"ftagent/internal/leader/control/fencing"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/control/notifier"
+	"ftagent/internal/leader/control/preflight"
+	"ftagent/internal/leader/control/voting"
+	"ftagent/internal/leader/decide"
+	"ftagent/internal/leader/view"
 	"ftagent/internal/monitor/metrics"
 	"ftagent/internal/monitor/notify"
 )
 
 // Hosts sends the leader's requests to the hosts' agents, including the leader's own.
 type Hosts interface {
-	Agents
+	loop.Agents
 	VerificationHosts
 	SetGroup(ctx context.Context, at ft.HostID, uuid string, m *ft.GroupMetadata) error
 	Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error)
@@ -44,13 +52,6 @@ type Hosts interface {
 	Restore(ctx context.Context, o wire.RestoreOrder) error
 	// To returns an API client for another host.
 	To(ft.HostID) *api.Client
-}
-
-// Terms stores the highest leader's term that this host has seen, so that the host can refuse orders from a deposed leader.
-type Terms interface {
-	Highest() ft.Term
-	// Admit returns an error for a term below the highest one, and stores a term above it.
-	Admit(ft.Term) error
 }
 
 // Keys gives access to this host's certificate, and to the alarms about the cluster's gossip keys.
@@ -74,7 +75,7 @@ type Options struct {
 	Cluster *membership.Cluster
 	Config  *config.Live
 	Hosts   Hosts
-	Terms   Terms
+	Terms   voting.Terms
 	Keys    Keys
 	Metrics *metrics.Metrics
 	// Release is the version of this agent.
@@ -87,7 +88,7 @@ type Options struct {
 	Report func()
 	// DiskFull returns why this host cannot write to its disk, or an empty string if it can.
 	DiskFull func() string
-	// Silent reports whether a host's kernel fails to answer a connection attempt. See CoreOptions.Silent.
+	// Silent reports whether a host's kernel fails to answer a connection attempt. See Options.Silent.
 	Silent func(ctx context.Context, h ft.HostID) (bool, error)
 	// RecoveryInstances asks an archive for the guests that were started on it from restore points. It gives up after a few
 	// seconds.
@@ -98,24 +99,28 @@ type Options struct {
 // Controller runs the leader's work while this host leads, and a voter's work while it votes. It connects a Core to the real
 // Raft, gossip and fence devices.
 type Controller struct {
-	*Core
+	*loop.Core
 	*membership.Cluster
-	FenceDevices
+	fencing.Devices
+	*backups.Archives
 	// Operations must be set before Run is called.
 	Operations Operations
 
-	live                   *config.Live
-	cfg                    func() *config.Config // cfg returns the configuration in effect, which changes with the cluster settings.
-	peers                  Hosts
-	keys                   Keys
-	metrics                *metrics.Metrics
-	reportSoon             func()
-	queryRecoveryInstances func(ctx context.Context, archive string) ([]ft.RecoveryInstance, error)
-	changer                *voterChanger
-	voter                  VoterAPI
-	partner                *partnerWatch
-	notifier               *notifier
-	wake                   signal
+	live         *config.Live
+	cfg          func() *config.Config // cfg returns the configuration in effect, which changes with the cluster settings.
+	peers        Hosts
+	keys         Keys
+	metrics      *metrics.Metrics
+	reportSoon   func()
+	changer      *voting.Changer
+	voter        voting.VoterAPI
+	aligner      *voting.Aligner
+	checker      *preflight.Checker
+	certificates *certexpiry.Watch
+	log          zerolog.Logger
+	partner      *voting.PartnerWatch
+	notifier     *notifier.Notifier
+	wake         loop.Signal
 	// requests counts the requests to hosts that are running in the background.
 	requests sync.WaitGroup
 	starts   startsUnderWay
@@ -130,14 +135,9 @@ type Controller struct {
 	deciding *semaphore.Weighted
 
 	verifications recentVerifications
-	archives      archiveReports
 
-	// Core.mu guards the fields of this group.
-	watchers              map[chan struct{}]bool          // watchers are the channels that watch has returned. Each has a buffer of one.
-	certificates          map[ft.HostID]*x509.Certificate // certificates are the certificates with which hosts have sent their reports.
-	expiryAlarms          []ft.Alarm                      // expiryAlarms are the cached alarms about certificates that expire soon.
-	certificatesCheckedAt time.Time                       // certificatesCheckedAt is when expiryAlarms was last updated.
-	alignedAt             time.Time                       // alignedAt is when this host last made all voters' ledgers equal, or tried to hand over for that purpose.
+	watchersMu sync.Mutex
+	watchers   map[chan struct{}]bool // watchers are the channels that watch has returned. Each has a buffer of one.
 
 	// leadingSince is used only by the goroutine that runs lead.
 	leadingSince time.Time
@@ -147,44 +147,41 @@ type Controller struct {
 
 // New returns a controller. It does nothing until Run is called.
 func New(o Options) *Controller {
-	log := func(component string) zerolog.Logger { return o.Log.With().Str("component", component).Logger() }
 	l := &Controller{
-		Cluster:                o.Cluster,
-		FenceDevices:           FenceDevices{o.Config.File()},
-		live:                   o.Config,
-		cfg:                    o.Config.Get,
-		peers:                  o.Hosts,
-		keys:                   o.Keys,
-		metrics:                o.Metrics,
-		reportSoon:             o.Report,
-		queryRecoveryInstances: o.RecoveryInstances,
-		wake:                   newSignal(),
-		deciding:               semaphore.NewWeighted(1),
-		changingConfig:         semaphore.NewWeighted(1),
-		archives:               archiveReports{writing: semaphore.NewWeighted(1)},
-		watchers:               map[chan struct{}]bool{},
-		certificates:           map[ft.HostID]*x509.Certificate{},
+		Cluster:        o.Cluster,
+		Devices:        fencing.Devices{Config: o.Config.File()},
+		live:           o.Config,
+		cfg:            o.Config.Get,
+		peers:          o.Hosts,
+		keys:           o.Keys,
+		metrics:        o.Metrics,
+		reportSoon:     o.Report,
+		wake:           loop.NewSignal(),
+		deciding:       semaphore.NewWeighted(1),
+		changingConfig: semaphore.NewWeighted(1),
+		log:            o.Log.With().Str("component", "leader").Logger(),
+		certificates:   certexpiry.New(o.Cluster.Host, o.Keys.Certificate),
+		watchers:       map[chan struct{}]bool{},
 	}
 	l.release = o.Release
-	l.Core = NewCore(CoreOptions{
+	l.Core = loop.New(loop.Options{
 		Host: l.Host, Raft: l.Voter, Agents: o.Hosts, Settings: l.settings,
-		Inputs: l.gossipInputs, Decide: leader.Step, Status: l.userStatus, PowerOff: l.fenceHost, Silent: o.Silent, Committed: l.countEntry, DiskFull: o.DiskFull, Now: time.Now, Wake: l.Wake,
-		Go:  func(ctx context.Context, request func(context.Context)) { l.requests.Go(func() { request(ctx) }) },
-		Log: log("leader"), Verify: o.Hosts.Verify, SetGroup: o.Hosts.SetGroup, GiveWay: l.Voter.GiveWay,
+		Inputs: l.gossipInputs, Decide: decide.Step, Status: l.userStatus, Silent: o.Silent, Committed: l.countEntry, DiskFull: o.DiskFull, Now: time.Now, Wake: l.Wake,
+		PowerOff: func(ctx context.Context, h ft.HostID) (string, error) { return l.voter.FenceHost(ctx, h) }, // l.voter needs the core.
+		Go:       func(ctx context.Context, request func(context.Context)) { l.requests.Go(func() { request(ctx) }) },
+		Log:      l.log, Verify: o.Hosts.Verify, SetGroup: o.Hosts.SetGroup, GiveWay: l.Voter.GiveWay,
 	})
-	l.changer = &voterChanger{
-		Cluster: o.Cluster, hasCertificate: l.cfg().TLS.On(), cfg: l.cfg, peers: o.Hosts, lead: l,
-		log: log("voters"), kicks: newSignal(), progressText: make(chan string, 1), toldToStopAt: map[string]time.Time{},
-		refused: map[ft.HostID]refusedVoter{},
+	forVoting := voting.Options{
+		Cluster: o.Cluster, Core: l.Core, Config: o.Config, Peers: o.Hosts, Terms: o.Terms, Devices: l.Devices,
+		Release: o.Release, Guests: o.Guests, Report: o.Report, Log: o.Log,
 	}
-	// The channel must always hold one element.
-	l.changer.progressText <- ""
-	l.voter = VoterAPI{
-		Cluster: o.Cluster, FenceDevices: l.FenceDevices, terms: o.Terms, hasCertificate: l.changer.hasCertificate, help: newFenceHelp(l.FenceDevices),
-		peers: o.Hosts, reportSoon: o.Report, recovering: new(sync.Mutex), core: l.Core, partnerHasVoted: new(atomic.Bool), log: o.Log,
-	}
-	l.partner = &partnerWatch{VoterAPI: l.voter, guests: o.Guests, cfg: l.cfg}
-	l.notifier = &notifier{ownReceivers: o.Receivers, lead: l, log: o.Log}
+	l.changer = voting.NewChanger(forVoting)
+	l.aligner = voting.NewAligner(l.changer, forVoting)
+	l.voter = voting.NewVoterAPI(forVoting)
+	l.partner = voting.NewPartnerWatch(l.voter, forVoting)
+	l.checker = preflight.NewChecker(o.Cluster, l.Core, o.Hosts)
+	l.Archives = backups.New(backups.Options{Cluster: o.Cluster, Core: l.Core, Status: l.status, RecoveryInstances: o.RecoveryInstances, Log: l.log})
+	l.notifier = notifier.New(notifier.Options{Cluster: o.Cluster, Core: l.Core, Receivers: o.Receivers, Status: l.API().Status, ClientOf: o.Hosts.To, Log: o.Log})
 	return l
 }
 
@@ -192,14 +189,14 @@ func New(o Options) *Controller {
 func (l *Controller) API() API { return API{l} }
 
 // VoterAPI returns the handler of the requests that this host answers as a voter.
-func (l *Controller) VoterAPI() VoterAPI { return l.voter }
+func (l *Controller) VoterAPI() voting.VoterAPI { return l.voter }
 
 // Run runs all of the controller's loops until ctx ends.
 func (l *Controller) Run(ctx context.Context) error {
 	var all errgroup.Group
 	loops := []func(context.Context) error{
-		l.lead, l.changer.Run, l.voter.help.Run, l.partner.Run, l.notifier.Run,
-		l.followRules, l.submitFailbacks, l.scheduleBoots, l.watchPresence, l.watchRecoveryInstances, l.recordUptime,
+		l.lead, l.changer.Run, l.voter.ServeFences, l.partner.Run, l.notifier.Run,
+		l.followRules, l.submitFailbacks, l.scheduleBoots, l.watchPresence, l.WatchRecoveryInstances, l.recordUptime,
 	}
 	for _, run := range loops {
 		all.Go(func() error { return run(ctx) })
@@ -208,7 +205,7 @@ func (l *Controller) Run(ctx context.Context) error {
 }
 
 // Wake makes the leader's loop run soon. It does not block.
-func (l *Controller) Wake() { l.wake.kick() }
+func (l *Controller) Wake() { l.wake.Kick() }
 
 // lead is the leader's main loop. Until ctx ends, it follows Raft's changes of leadership and calls Step while this host leads.
 func (l *Controller) lead(ctx context.Context) error {
@@ -229,13 +226,13 @@ func (l *Controller) lead(ctx context.Context) error {
 		case <-tick.C:
 		}
 		// One step answers all the signals that have arrived.
-		take(l.wake)
-		ledgerChanged = take(l.Voter.Changed()) || ledgerChanged
+		loop.Take(l.wake)
+		ledgerChanged = loop.Take(l.Voter.Changed()) || ledgerChanged
 		if l.followRaft(ctx) && !l.Recovering.Load() { // No step may run during a recovery. See recordRecovery.
 			if !woken { // Wake is mostly called for a report, which does not change the membership.
 				l.RecordMembers(l.Gossip.Members())
 			}
-			l.align(ctx, l.Term())
+			l.aligner.Align(ctx, l.Term(), l.leadingSince)
 			l.adoptSettings()
 			if err := l.deciding.Acquire(ctx, 1); err == nil { // It fails only if ctx has ended.
 				notBefore = l.Step(ctx, ledgerChanged)
@@ -245,7 +242,7 @@ func (l *Controller) lead(ctx context.Context) error {
 			l.requestNewSettings()
 		}
 		l.signalWatchers()
-		l.signalGuestWatchers()
+		l.SignalGuestWatchers()
 		_ = clock.Sleep(ctx, time.Until(notBefore)) // The next round checks ctx.
 	}
 }
@@ -280,7 +277,7 @@ func (l *Controller) followRaft(ctx context.Context) bool {
 		l.log.Warn().Err(err).Msg("leadership not settled yet")
 		return false
 	}
-	if err := l.raiseToMinimum(ctx, term); err != nil {
+	if err := l.aligner.RaiseToMinimum(ctx, term); err != nil {
 		l.log.Warn().Err(err).Msg("the version of the cluster state is not raised yet")
 		return false
 	}
@@ -293,7 +290,7 @@ func (l *Controller) followRaft(ctx context.Context) bool {
 	return true
 }
 
-// settings returns the configuration for leader.Step.
+// settings returns the configuration for decide.Step.
 func (l *Controller) settings() leader.Settings {
 	cfg := l.cfg()
 	policy := cfg.Policy
@@ -308,7 +305,7 @@ func (l *Controller) settings() leader.Settings {
 		Reprotect:      leader.Reprotection{Always: cfg.Protect.Restore, RebuildAfter: cfg.Protect.RebuildAfter},
 		Start:          leader.StartSettings{Delay: cfg.Protect.AfterDelay, Timeout: cfg.Protect.AfterTimeout},
 		Failover: leader.FailoverSettings{
-			Mode: failoverModes[failover.Mode], FenceAfter: failover.FenceAfter, PromoteAfter: failover.PromoteAfter, HasFence: l.autoFenceCheck(),
+			Mode: failoverModes[failover.Mode], FenceAfter: failover.FenceAfter, PromoteAfter: failover.PromoteAfter, HasFence: l.AutoFenceCheck(),
 			ResetAfter:      ft.ResetsAfter(failover.FenceAfter, ft.WatchdogTimeout),
 			RequireWatchdog: failover.RequireWatchdog, Quiet: ft.QuietAfter,
 		},
@@ -318,13 +315,13 @@ func (l *Controller) settings() leader.Settings {
 	}
 }
 
-// gossipInputs implements CoreOptions.Inputs.
-func (l *Controller) gossipInputs() leader.Inputs {
+// gossipInputs implements Options.Inputs.
+func (l *Controller) gossipInputs() view.Inputs {
 	cfg := l.cfg()
 	members := l.Gossip.Members()
-	in := leader.Inputs{
+	in := view.Inputs{
 		Policy: cfg.Policy.Policy, Rules: cfg.Rules, COLOStrict: cfg.Replication.Mode == "strict", MaxAge: l.reportMaxAge(),
-		KeepDeleted: cfg.Protect.KeepDeleted, Members: members, Alarms: slices.Concat(l.Gossip.Conflicts(), l.certificateAlarms(members, time.Now()), l.keys.KeyAlarms()),
+		KeepDeleted: cfg.Protect.KeepDeleted, Members: members, Alarms: slices.Concat(l.Gossip.Conflicts(), l.certificates.Alarms(members, time.Now()), l.keys.KeyAlarms()),
 	}
 	in.Policy.SyncBandwidthMiB = int64(cfg.Replication.Bandwidth)
 	in.Policy.BandwidthMiB = int64(cfg.Migration.Bandwidth)
@@ -339,20 +336,20 @@ func (l *Controller) gossipInputs() leader.Inputs {
 // The caller must call done when it stops reading.
 func (l *Controller) watch() (changed <-chan struct{}, done func()) {
 	c := make(chan struct{}, 1)
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.watchersMu.Lock()
+	defer l.watchersMu.Unlock()
 	l.watchers[c] = true
 	return c, func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
+		l.watchersMu.Lock()
+		defer l.watchersMu.Unlock()
 		delete(l.watchers, c)
 	}
 }
 
 // signalWatchers signals every channel that watch has returned, without blocking.
 func (l *Controller) signalWatchers() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.watchersMu.Lock()
+	defer l.watchersMu.Unlock()
 	for c := range l.watchers {
 		select {
 		case c <- struct{}{}:

@@ -11,6 +11,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
 	"ftagent/internal/planner"
 )
 
@@ -67,14 +69,14 @@ func (l *Controller) setControl(ctx context.Context, o wire.Operation) (wire.Ope
 		err = fmt.Errorf("%q is not a host: cordon hosts one by one, or drain the fault domain", o.Target)
 	}
 	if err != nil {
-		return wire.OperationResponse{}, badInput("%v: %v", o.Do, err)
+		return wire.OperationResponse{}, lookup.BadInput("%v: %v", o.Do, err)
 	}
 	list, state := controlsOf(l.Voter.Ledger().Controls, o.Do)
 	if i := slices.IndexFunc(list, func(s ft.Control) bool { return s.Target == target }); i >= 0 {
 		return wire.OperationResponse{Target: target, Text: fmt.Sprintf("%s is already %s%s", target, state, describeAudit(list[i].AuditInfo))}, nil
 	}
 	if err := l.Write(ctx, ledger.Entry{Kind: o.Do, Target: target, AuditInfo: auditInfo(o)}); err != nil {
-		return wire.OperationResponse{}, writeFault(err, target+" is "+state)
+		return wire.OperationResponse{}, loop.WriteFault(err, target+" is "+state)
 	}
 	return wire.OperationResponse{Changed: true, Target: target, Text: fmt.Sprintf("%s is %s: no replica will be moved to it", target, state)}, nil
 }
@@ -98,12 +100,12 @@ func (l *Controller) endControl(ctx context.Context, o wire.Operation) (wire.Ope
 	list, state := controlsOf(l.Voter.Ledger().Controls, o.Do)
 	target, err := findControl(list, v.Snapshot, o.Target)
 	if err != nil {
-		return wire.OperationResponse{}, badInput("%v: %v", o.Do, err)
+		return wire.OperationResponse{}, lookup.BadInput("%v: %v", o.Do, err)
 	}
 	resp := wire.OperationResponse{Target: target, Text: fmt.Sprintf("%s is not %s (nothing to do)", target, state)}
 	if slices.ContainsFunc(list, func(s ft.Control) bool { return s.Target == target }) {
 		if err := l.Write(ctx, ledger.Entry{Kind: o.Do, Target: target, AuditInfo: auditInfo(o)}); err != nil {
-			return wire.OperationResponse{}, writeFault(err, target+" is "+state)
+			return wire.OperationResponse{}, loop.WriteFault(err, target+" is "+state)
 		}
 		resp.Changed = true
 		resp.Text = fmt.Sprintf("%s is no longer %s", target, state)
@@ -151,9 +153,7 @@ func drainCovering(drains []ft.Control, s ft.Snapshot, host string) string {
 // whyStillClosed returns why a host accepts no guests according to its own report, whatever the ledger says. It returns an
 // empty string if the host does accept them.
 func (l *Controller) whyStillClosed(h ft.HostID) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch r := l.reports[h].Report; {
+	switch r := l.ReportOf(h); {
 	case r.IsWitness():
 		return string(h) + " is a witness, and accepts no guests"
 	case r.ShutsDown:

@@ -7,7 +7,8 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/stale"
+	"ftagent/internal/leader/view"
 )
 
 // When an administrator deletes a protected guest from its host, the guest's replicas are kept, because they may be the last
@@ -29,7 +30,7 @@ func checkNotLastCopy(v *ft.View, pair string) error {
 	return &ft.Fault{
 		Code: ft.FaultInput, Text: fmt.Sprintf("%s is no longer defined on %s, so its replica may be its last copy", name, protected.DeletedOn),
 		Hint: fmt.Sprintf("ftctl failover %s --force starts it from the replica; ftctl unprotect %s removes the replica with all its data",
-			leader.NameInCommands(v, name, protected.UUID), text.Shell(protected.UUID)),
+			view.NameInCommands(v, name, protected.UUID), text.Shell(protected.UUID)),
 	}
 }
 
@@ -37,10 +38,10 @@ func checkNotLastCopy(v *ft.View, pair string) error {
 // It removes nothing while the guest is being failed over, or if one of the hosts concerned is offline. Once the last replica
 // is gone, it deletes the guest's failover record too.
 func (l *Controller) removeReplicas(ctx context.Context, v *ft.View, pair, uuid string) error {
-	if record := l.failoverRecord(pair); record.FailoverInProgress() {
+	if record := l.FailoverRecord(pair); record.FailoverInProgress() {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is being started on %s", v.Snapshot.Called(pair), record.Failover.To)}
 	}
-	removals := leader.Removals(new(l.Voter.Ledger()), v, uuid)
+	removals := stale.Removals(new(l.Voter.Ledger()), v, uuid)
 	for _, removal := range removals {
 		if isOffline(v, removal.At) {
 			what := fmt.Sprintf("nothing was removed, because %s has a replica and is not responding", removal.At)
@@ -50,7 +51,7 @@ func (l *Controller) removeReplicas(ctx context.Context, v *ft.View, pair, uuid 
 	if err := l.removeCopies(ctx, removals...); err != nil {
 		return err
 	}
-	if !leader.Vanished(new(l.View()), pair) {
+	if !stale.Vanished(new(l.View()), pair) {
 		return nil
 	}
 	return l.Write(ctx, ledger.Entry{Kind: ledger.EntryForget, Target: pair})

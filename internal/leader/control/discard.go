@@ -9,6 +9,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/records"
+	"ftagent/internal/leader/stale"
 )
 
 // Discard removes a stale copy of a guest at an operator's request, and returns a description of the removed copy. A stale copy
@@ -19,15 +21,15 @@ func (b API) Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, 
 		return ft.StaleCopy{}, err
 	}
 	v := l.View()
-	staleCopy, removal, err := leader.Discard(new(l.Voter.Ledger()), &v, r)
+	staleCopy, removal, err := stale.Discard(new(l.Voter.Ledger()), &v, r)
 	if err != nil {
 		return staleCopy, err
 	}
-	keptBefore := l.keptImagesOn(r.Host)
+	keptBefore := l.KeptImagesOn(r.Host)
 	if err := l.removeCopies(ctx, removal); err != nil {
 		return staleCopy, err
 	}
-	for _, image := range l.keptImagesOn(r.Host) {
+	for _, image := range l.KeptImagesOn(r.Host) {
 		if !slices.Contains(keptBefore, image) {
 			staleCopy.KeptImages = append(staleCopy.KeptImages, image)
 		}
@@ -36,23 +38,13 @@ func (b API) Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, 
 	return staleCopy, nil
 }
 
-// keptImagesOn returns the paths of the images that a host has kept after removing their copies, according to its last report.
-func (c *Core) keptImagesOn(host ft.HostID) (paths []string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, item := range c.reports[host].Report.KeptImages {
-		paths = append(paths, ft.KeptImagePath(item))
-	}
-	return paths
-}
-
 // removeCopies tells hosts to remove copies of guests. It then waits briefly for their reports, so that the next status shows the
 // removal.
 func (l *Controller) removeCopies(ctx context.Context, removals ...leader.InstanceRequest) error {
 	if err := api.StopDryRun(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, leader.UnsetTimeout)
+	ctx, cancel := context.WithTimeout(ctx, records.UnsetTimeout)
 	defer cancel()
 	for _, removal := range removals {
 		if err := l.peers.Drop(ctx, removal.At, removal.Request); err != nil {
@@ -60,15 +52,7 @@ func (l *Controller) removeCopies(ctx context.Context, removals ...leader.Instan
 		}
 	}
 	l.awaitReports(ctx, func(v *ft.View) bool {
-		return !slices.ContainsFunc(removals, func(h leader.InstanceRequest) bool { return leader.HasCopy(v, h.At, h.Request.UUID) })
+		return !slices.ContainsFunc(removals, func(h leader.InstanceRequest) bool { return stale.HasCopy(v, h.At, h.Request.UUID) })
 	})
-	return nil
-}
-
-// guestOn returns a libvirt domain as its host last reported it, or nil if the host or the domain is unknown.
-func guestOn(v *ft.View, at ft.HostID, uuid string) *ft.Guest {
-	if host := v.Host(at); host != nil {
-		return host.Guest(uuid)
-	}
 	return nil
 }

@@ -12,7 +12,8 @@ import (
 	"ftagent/internal/ft/incident"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/events"
 )
 
 // This file writes the events that do not result from a decision of the leader: an operator's command for a guest, the loss or
@@ -51,10 +52,10 @@ func (l *Controller) recordCommand(ctx context.Context, by string, event ft.Even
 // records shortages of capacity. It runs until ctx ends, and acts only while this host leads.
 func (l *Controller) watchPresence(ctx context.Context) error {
 	var recoveryChecked, shortagesChecked time.Time
-	var shortages leader.ShortageLog
+	var shortages events.ShortageLog
 	for clock.Sleep(ctx, presenceCheckInterval) == nil {
 		if !l.Leading() {
-			shortages = leader.ShortageLog{}
+			shortages = events.ShortageLog{}
 			continue
 		}
 		committed := l.Voter.Ledger()
@@ -83,7 +84,7 @@ func hasRecentEvent(committed *ledger.Ledger) bool {
 }
 
 func (l *Controller) presenceEvents(committed *ledger.Ledger) []ft.Event {
-	lost := leader.KnownAsLost(committed.Events)
+	lost := events.KnownAsLost(committed.Events)
 	hasChanged := func(member ft.Member) bool {
 		return (member.State == ft.StateDead) != lost[member.Host] && !committed.Controls.Forgot(member.Host)
 	}
@@ -94,7 +95,7 @@ func (l *Controller) presenceEvents(committed *ledger.Ledger) []ft.Event {
 	}
 	view := l.View()
 	view.Hosts = slices.DeleteFunc(view.Hosts, func(host ft.HostView) bool { return mayRestartAgent(&host, members) })
-	return leader.PresenceEvents(time.Now(), committed, &view)
+	return events.OfPresence(time.Now(), committed, &view)
 }
 
 // agentRestartMax is how long an agent may take to restart, as in an upgrade, before its host is recorded as lost.
@@ -110,10 +111,20 @@ func mayRestartAgent(host *ft.HostView, members []ft.Member) bool {
 
 func (l *Controller) recoveryEvents(committed *ledger.Ledger) []ft.Event {
 	awaited := incident.Awaited(committed.Events)
-	guests := slices.AppendSeq(slices.Collect(maps.Keys(awaited)), maps.Keys(leader.DownWithoutProtection(committed.Events)))
+	guests := slices.AppendSeq(slices.Collect(maps.Keys(awaited)), maps.Keys(events.DownWithoutProtection(committed.Events)))
 	if len(guests) == 0 {
 		return nil
 	}
-	status := l.status(l.viewOf(guests...), *committed)
-	return append(leader.RecoveryEvents(awaited, committed, &status), leader.RunningAgainEvents(committed.Events, &status)...)
+	status := l.status(l.ViewOf(guests...), *committed)
+	return append(events.OfRecovery(awaited, committed, &status), events.OfRunningAgain(committed.Events, &status)...)
+}
+
+// recordUptime runs until ctx ends, and acts only while this host leads.
+func (l *Controller) recordUptime(ctx context.Context) error {
+	for pause := time.Duration(0); clock.Sleep(ctx, loop.RecordUptimeEvery+pause) == nil; {
+		if !l.Recovering.Load() {
+			pause = l.RecordUptime(ctx)
+		}
+	}
+	return nil
 }

@@ -14,6 +14,9 @@ import (
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/failback"
 )
 
 // This file opens and cancels failbacks, which return guests to their preferred hosts. The requests are only committed to the ledger
@@ -26,11 +29,11 @@ func (b API) Failback(ctx context.Context, r wire.FailbackRequest) (wire.Failbac
 	if err != nil {
 		return wire.FailbackPlan{}, err
 	}
-	v, state := l.View(), l.stateWith(l.Voter.Ledger())
+	v, state := l.View(), l.StateWith(l.Voter.Ledger())
 	if err := checkFailbackRequest(&v, r); err != nil {
 		return wire.FailbackPlan{}, err
 	}
-	plan, requests, err := leader.PlanFailback(time.Now(), state, &v, r)
+	plan, requests, err := failback.Plan(time.Now(), state, &v, r)
 	if err != nil || len(plan.Moves) == 0 {
 		return plan, err
 	}
@@ -45,7 +48,7 @@ func (b API) Failback(ctx context.Context, r wire.FailbackRequest) (wire.Failbac
 	}
 	entry := ledger.Entry{Kind: ledger.EntryObserved, Failbacks: requests, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}}
 	if err := l.Write(ctx, entry); err != nil {
-		return plan, writeFault(err, "the failback has begun")
+		return plan, loop.WriteFault(err, "the failback has begun")
 	}
 	l.log.Info().Int("guests", len(requests)).Str("by", r.By).Msg("failback requested")
 	return plan, nil
@@ -58,8 +61,8 @@ func (l *Controller) submitFailbacks(ctx context.Context) error {
 			continue
 		}
 		tasks, err := l.Operations.Tasks()
-		state := l.stateWith(l.Voter.Ledger())
-		if pairs := state.FailbacksToSubmit(tasks); err == nil && len(pairs) > 0 && pauseReason(state.Ledger, time.Now()) == "" {
+		state := l.StateWith(l.Voter.Ledger())
+		if pairs := failback.ToSubmit(state, tasks); err == nil && len(pairs) > 0 && pauseReason(state.Ledger, time.Now()) == "" {
 			err = l.Operations.FailBackAutomatically(ctx, pairs)
 		}
 		if err != nil {
@@ -90,7 +93,7 @@ func (l *Controller) EndAutomaticFailbacks(ctx context.Context, uuids []string, 
 		return nil
 	}
 	if err := l.Write(ctx, entry); err != nil {
-		return writeFault(err, "the automatic failback has ended")
+		return loop.WriteFault(err, "the automatic failback has ended")
 	}
 	run := l.Voter.Ledger().Run
 	if run == nil || !run.Failback || !worksOnlyFor(run, func(pair string) bool { return isEnded[pair] }) {
@@ -103,17 +106,17 @@ func (l *Controller) EndAutomaticFailbacks(ctx context.Context, uuids []string, 
 // checkFailbackRequest returns an error if a request is malformed, or if the leader cannot plan a failback now.
 func checkFailbackRequest(v *ft.View, r wire.FailbackRequest) error {
 	if r.All == (len(r.Pairs) > 0) || r.Target != "" && !r.All {
-		return badInput("failback: name either some guests, or all of them with an optional target")
+		return lookup.BadInput("failback: name either some guests, or all of them with an optional target")
 	}
 	if err := checkSettled(v); err != nil {
 		return err
 	}
 	for _, pair := range r.Pairs {
 		if ft.PairByName(v.Snapshot.Pairs, pair) == nil {
-			return noPair(v, pair)
+			return lookup.NoPair(v, pair)
 		}
 		if v.ProtectedPair(pair) == nil {
-			return badInput("%s is a replicated pair, which has no preferred host", pair)
+			return lookup.BadInput("%s is a replicated pair, which has no preferred host", pair)
 		}
 	}
 	return nil
@@ -157,13 +160,13 @@ func (l *Controller) cancelFailbacks(ctx context.Context, o wire.Operation) (str
 		return "", nil
 	}
 	err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Failbacks: changes, AuditInfo: auditInfo(o)})
-	return phrase.CountOf(len(changes), "failback is", "failbacks are") + " cancelled", writeFault(err, "the failback is cancelled")
+	return phrase.CountOf(len(changes), "failback is", "failbacks are") + " cancelled", loop.WriteFault(err, "the failback is cancelled")
 }
 
 // failbackAdvice returns the command that returns guests to a host or fault domain, or an empty string if no guest that prefers it is
 // elsewhere.
 func (l *Controller) failbackAdvice(v *ft.View, target string) string {
-	away, _ := leader.AwayFromPreferred(new(l.Voter.Ledger()), v, target) // A host that has left the cluster gets no guests.
+	away, _ := failback.AwayFromPreferred(new(l.Voter.Ledger()), v, target) // A host that has left the cluster gets no guests.
 	if len(away) == 0 {
 		return ""
 	}

@@ -1,23 +1,13 @@
 package control
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"strings"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/records"
+	"ftagent/internal/leader/view"
 )
-
-// This file handles an operator's requests to make a secondary (a replica or standby) take over from its primary. There are
-// three kinds. A failover replaces a primary that is lost. A switchover moves a healthy guest to its replica's host. A drill
-// pauses a healthy primary to test the failover. The last two are called planned, and must not lose a write.
-//
-// The request is only assessed here and committed to the ledger, the replicated cluster state. The leader's steps then execute
-// it. FailoverRecord.FailoverInProgress means that a failover of any kind is under way.
 
 // FailoverStatus reports whether a pair can be failed over, and the progress of a failover that is under way.
 func (b API) FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error) {
@@ -25,7 +15,7 @@ func (b API) FailoverStatus(ctx context.Context, pair string) (wire.FailoverView
 	if err != nil {
 		return wire.FailoverView{}, err
 	}
-	judgement, err := l.judgeIn(l.viewOf(pair), pair, "")
+	judgement, err := l.JudgeIn(l.ViewOf(pair), pair, "")
 	if err != nil {
 		return judgement.Status, err
 	}
@@ -41,14 +31,14 @@ func (b API) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.Fa
 	}
 	// Wait until the ledger has caught up with the reports. It would refuse a target that it still lists as behind.
 	pollUntil(ctx, func() bool {
-		stored := leader.CopiesStored(new(l.Voter.Ledger()), new(leader.BuildHosts(l.Inputs())), r.Pair)
+		stored := records.CopiesStored(new(l.Voter.Ledger()), new(view.BuildHosts(l.Inputs())), r.Pair)
 		if !stored {
-			l.o.Wake()
+			l.Wake()
 		}
 		return stored
 	})
 	if r.Switch || r.Drill {
-		pollUntil(ctx, func() bool { return !l.targetReportLags(r) })
+		pollUntil(ctx, func() bool { return !l.TargetReportLags(r) })
 	}
 	judgement, err := l.JudgeTo(r.Pair, r.To)
 	if err != nil || judgement.Status.Record.FailoverInProgress() {
@@ -65,117 +55,3 @@ func (b API) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.Fa
 	}
 	return b.FailoverStatus(ctx, r.Pair)
 }
-
-// targetReportLags reports whether a switchover or drill of a protected pair would be refused only because a report has not arrived
-// yet. The guest's host learns of a new or restarted replica a moment before the replica's host confirms it.
-func (c *Core) targetReportLags(r wire.FailoverRequest) bool {
-	judgement, err := c.judgeIn(c.viewOf(r.Pair), r.Pair, r.To)
-	if err != nil || judgement.Status.Record.FailoverInProgress() {
-		return false
-	}
-	if protection := judgement.Status.Protection; protection == nil || protection.State != ft.ProtectionProtected {
-		return false
-	}
-	_, err = c.plannedFailover(judgement, r.Switch)
-	return ft.CauseOf(err) == ft.CauseCatchingUp
-}
-
-// Judgement is the leader's assessment, at one moment, of whether a pair can be failed over.
-type Judgement struct {
-	View     ft.View
-	Verdict  leader.Verdict
-	Status   wire.FailoverView // Status is the assessment in the form that operators get.
-	outdated ft.Failover       // outdated is the failover to the outdated replica that Status.Outdated describes.
-}
-
-// Judge assesses a failover of a pair to its best secondary, from what this leader currently knows.
-func (c *Core) Judge(pair string) (Judgement, error) { return c.JudgeTo(pair, "") }
-
-// JudgeTo assesses a failover of a pair to its secondary on the host to. If to is empty, it chooses the best secondary.
-func (c *Core) JudgeTo(pair string, to ft.HostID) (Judgement, error) {
-	return c.judgeIn(c.buildView(), pair, to)
-}
-
-// judgeIn is JudgeTo for a given view. If that is partial, the judgement must not be passed to BeginFailover.
-func (c *Core) judgeIn(view ft.View, pair string, to ft.HostID) (judgement Judgement, err error) {
-	judgement.View = view
-	v := &judgement.View
-	deleted := v.DeletedPair(pair) != nil
-	if ft.PairByName(v.Snapshot.Pairs, pair) == nil && !deleted {
-		return judgement, noPair(v, pair)
-	}
-	state := c.stateWith(c.o.Raft.Ledger())
-	verdict := leader.JudgeTo(c.o.Now(), state, v, pair, to)
-	record := state.Ledger.FailoverRecord(pair)
-	judgement.Verdict = verdict
-	judgement.Status = wire.FailoverView{
-		Pair:              pair,
-		Mode:              failoverModeNames[state.Settings.Failover.Mode],
-		Record:            record,
-		LosslessAdvice:    verdict.LosslessAdvice,
-		To:                verdict.Failover.To,
-		UnsafeReason:      verdict.WhyUnsafe(),
-		UnsafeIsTemporary: verdict.BecomesSafe,
-		ForceReason:       verdict.ForceReason,
-		CheckFirst:        verdict.CheckAdvice,
-		SideEffects:       verdict.Changes,
-		PrimaryIsServing:  verdict.Alive,
-		Trouble:           state.Trouble(record),
-	}
-	if protected := v.ProtectedPair(pair); protected != nil || deleted {
-		judgement.Status.Protection = &cmp.Or(protected, &ft.PairView{}).Protection
-		judgement.Status.Outdated, judgement.outdated = leader.JudgeOutdated(c.o.Now(), state, v, pair)
-	}
-	return judgement, nil
-}
-
-// BeginFailover commits an operator's failover, drill or switchover to the ledger, and later steps execute it. An unsafe
-// failover is refused even with --force, because the guest could then run twice. The ledger also refuses the entry if anything
-// has been decided about the pair since the judgement j.
-func (c *Core) BeginFailover(ctx context.Context, judgement Judgement, r wire.FailoverRequest) (err error) {
-	failover := judgement.Verdict.Failover
-	planned := r.Drill || r.Switch
-	if planned {
-		failover, err = c.plannedFailover(judgement, r.Switch)
-	} else {
-		err = judgement.Status.Refusal(judgement.View.Snapshot.Called(r.Pair), r)
-	}
-	if err != nil {
-		return err
-	}
-	failover.Prefer = r.Switch && r.Prefer
-	// Record the risk, if any, that the operator has accepted with --force.
-	if !failover.Off {
-		failover.Detail = judgement.Verdict.ForceReason
-	}
-	if !planned && judgement.Status.UsesOutdated(r) {
-		failover = judgement.outdated
-		failover.Detail = judgement.Status.Outdated.LossDescription
-		r.Reason = strings.TrimPrefix(r.Reason+"; "+failover.Detail, "; ")
-	}
-	switch err := c.Write(ctx, ledger.Entry{Kind: ledger.EntryFailover, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}, Failover: &failover}); {
-	case errors.Is(err, ledger.ErrSuperseded):
-		c.log.Info().Err(err).Str("pair", r.Pair).Msg("the failover was refused")
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: ledger.ErrSuperseded.Error(), Hint: "see ftctl status"}
-	case err != nil:
-		return writeFault(err, "the failover has begun")
-	}
-	level, what := c.log.Warn, "failover started"
-	if failover.Switch {
-		level, what = c.log.Info, "switchover started"
-	}
-	level().Str("pair", r.Pair).Str("from", string(failover.From)).Str("to", string(failover.To)).Str("by", r.By).Bool("drill", planned).Msg(what)
-	return nil
-}
-
-// plannedFailover returns the switchover or drill that a judgement allows, or the reason why it is refused.
-func (c *Core) plannedFailover(judgement Judgement, switchover bool) (ft.Failover, error) {
-	pair := judgement.Status.Pair
-	if ft.PairByName(judgement.View.Snapshot.Pairs, pair) == nil {
-		return judgement.Verdict.Failover, noPair(&judgement.View, pair)
-	}
-	return leader.PlannedFailover(new(c.o.Raft.Ledger()), &judgement.View, pair, judgement.Verdict, switchover)
-}
-
-// failoverModeNames has the value of the setting failover.mode for each mode.
-var failoverModeNames = map[leader.FailoverMode]string{leader.FailoverOff: "off", leader.FailoverConfirm: "confirm", leader.FailoverAuto: "auto"}

@@ -10,6 +10,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
 )
 
 // This file implements "ftctl fence". To fence a host is to power it off through a fence device, such as its BMC, so that its
@@ -29,10 +31,10 @@ func (b API) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, error) {
 	v := l.View()
 	host := v.Host(h)
 	if host == nil {
-		return wire.FenceView{}, noHost(&v, h)
+		return wire.FenceView{}, lookup.NoHost(&v, h)
 	}
 	resp := wire.FenceView{Host: h, State: host.State, By: b.Host, Devices: []ft.FenceDevice{}}
-	for _, d := range b.devices(h) {
+	for _, d := range b.DevicesOf(h) {
 		resp.Devices = append(resp.Devices, ft.FenceDevice{Agent: d.Agent})
 	}
 	refused := func(why, hint string) *ft.Fault {
@@ -57,15 +59,13 @@ func (b API) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, error) {
 		resp.Guests = append(resp.Guests, guest)
 	}
 	slices.SortFunc(resp.Guests, func(a, b ft.FencedGuest) int { return cmp.Compare(a.Name, b.Name) })
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if f := l.fences[h]; f != nil {
-		resp.Phase = f.phase
-		resp.Detail = f.detail
+	if f, exists := l.FenceOutcome(h); exists {
+		resp.Phase = f.Phase
+		resp.Detail = f.Detail
 		// The ledger drops its record of a fence when the host is seen again, which means that it is not off.
-		if committed := b.Voter.Ledger(); f.phase == ft.FenceOff && committed.Controls.Fence(h) == nil {
+		if committed := b.Voter.Ledger(); f.Phase == ft.FenceOff && committed.Controls.Fence(h) == nil {
 			resp.Phase = ft.FenceFailed
-			resp.Detail = f.detail + " reported that it is off, but it has been seen since: see ftctl events --kind operator"
+			resp.Detail = f.Detail + " reported that it is off, but it has been seen since: see ftctl events --kind operator"
 		}
 	}
 	return resp, nil
@@ -79,7 +79,7 @@ func (b API) Fence(ctx context.Context, r wire.FenceRequest) (wire.FenceView, er
 		return resp, err
 	}
 	if r.Test {
-		resp.Devices = b.queryPower(ctx, r.Host, fenceTestTimeout)
+		resp.Devices = b.QueryPower(ctx, r.Host, fenceTestTimeout)
 		return resp, nil
 	}
 	switch {
@@ -93,14 +93,10 @@ func (b API) Fence(ctx context.Context, r wire.FenceRequest) (wire.FenceView, er
 		return resp, err
 	}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryFence, Target: string(r.Host), AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}}); err != nil {
-		return resp, writeFault(err, string(r.Host)+" is being switched off")
+		return resp, loop.WriteFault(err, string(r.Host)+" is being switched off")
 	}
 	l.log.Warn().Str("host", string(r.Host)).Str("by", r.By).Str("reason", r.Reason).Msg("host is being switched off")
-	l.mu.Lock()
-	if f := l.fences[r.Host]; f == nil || f.phase != ft.FenceRunning {
-		l.fences[r.Host] = &fencing{request: r, phase: ft.FenceRunning}
-	}
-	l.mu.Unlock()
+	l.RequestFence(r)
 	l.Wake()
 	return b.Fencing(ctx, r.Host)
 }

@@ -11,7 +11,9 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/contact"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
 )
 
 // This file implements "ftctl forget". The leader never guesses what an unreachable host has done, so a move of a replica or a
@@ -35,7 +37,7 @@ func (l *Controller) forget(ctx context.Context, o wire.Operation) (wire.Operati
 		return wire.OperationResponse{}, err
 	}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryForgetHost, Target: o.Target, AuditInfo: auditInfo(o)}); err != nil {
-		return wire.OperationResponse{}, writeFault(err, o.Target+" is forgotten")
+		return wire.OperationResponse{}, loop.WriteFault(err, o.Target+" is forgotten")
 	}
 	resp := wire.OperationResponse{Changed: true, Target: o.Target, Text: fmt.Sprintf("%s is forgotten: the cluster no longer waits for it", h)}
 	resp.Note = strings.Join(append(l.stillWaitingNotes(l.Voter.Ledger(), h), l.voterNotes(h)...), "\n")
@@ -48,7 +50,7 @@ func (l *Controller) mayForget(committed ledger.Ledger, h ft.HostID) error {
 	v := l.View()
 	hv := v.Host(h)
 	if hv == nil && !waitsForHost(&committed, h) {
-		return noHost(&v, h)
+		return lookup.NoHost(&v, h)
 	}
 	if hv != nil && hv.State != ft.StateDead {
 		return &ft.Fault{
@@ -56,12 +58,10 @@ func (l *Controller) mayForget(committed ledger.Ledger, h ft.HostID) error {
 			Hint: fmt.Sprintf("to keep replicas away from it, use ftctl cordon %s; to move them away, ftctl drain %s", h, h),
 		}
 	}
-	if pair := leader.HeartbeatsFrom(&v, h); pair != "" {
+	if pair := contact.HeartbeatsFrom(&v, h); pair != "" {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not gone: %s is still running there, and is writing to its replica", h, pair), Hint: fmt.Sprintf("start the agent on %s, or repair its network", h)}
 	}
-	l.mu.Lock()
-	unreachableFor := l.newest.SilenceOf(time.Now(), &v, h)
-	l.mu.Unlock()
+	unreachableFor := l.Newest().SilenceOf(time.Now(), &v, h)
 	if required := max(forgetMinSilence, l.cfg().Failover.PromoteAfter); unreachableFor < required {
 		return &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("%s may have responded %v ago: a host can be forgotten only after the leader %s has had no contact with it for %v", h, unreachableFor.Round(time.Second), l.Host, required),

@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
 )
 
 // A group is a set of guests that the cluster spreads over fault domains, such as the members of a database cluster. Groups are
@@ -34,14 +34,14 @@ func (b API) SetGroup(ctx context.Context, s ft.GroupSet) error {
 	var errs []error
 	isMember := inGroup(&v, s.Name)
 	for _, instance := range instancesOf(&v, func(g *ft.Guest) bool { return isMember(g) || meta.Has(g.UUID) }) {
-		if instance.hostIsDown {
+		if instance.HostIsDown {
 			continue // The newer version on the other members overrides its old metadata.
 		}
 		wanted := meta
-		if !meta.Has(instance.uuid) {
+		if !meta.Has(instance.Uuid) {
 			wanted = nil // The guest has left the group.
 		}
-		errs = append(errs, l.setGroup(ctx, instance, wanted))
+		errs = append(errs, l.SetGroup(ctx, instance, wanted))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
@@ -63,25 +63,18 @@ func (b API) UnsetGroup(ctx context.Context, name string) error {
 	v := l.View()
 	instances := instancesOf(&v, inGroup(&v, name))
 	if len(instances) == 0 {
-		return noGroup(&v, name)
+		return lookup.NoGroup(&v, name)
 	}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Unset: newestMetadata(&v, name)}); err != nil {
-		return writeFault(err, "the group is removed")
+		return loop.WriteFault(err, "the group is removed")
 	}
 	var errs []error
 	for _, instance := range instances {
-		if !instance.hostIsDown {
-			errs = append(errs, l.setGroup(ctx, instance, nil))
+		if !instance.HostIsDown {
+			errs = append(errs, l.SetGroup(ctx, instance, nil))
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// ungroup removes the stale metadata of a removed group from a guest. The host's next report shows whether that has worked.
-func (c *Core) ungroup(ctx context.Context, g ft.Instance) {
-	if err := c.setGroup(ctx, groupInstance{uuid: g.UUID, domain: g.Domain, host: g.Host}, nil); err != nil {
-		c.log.Warn().Err(err).Msg("the metadata of a removed group could not be deleted yet: trying again later")
-	}
 }
 
 // newestMetadata returns the reported metadata of a group that have the highest version, or nil if no guest has any.
@@ -98,15 +91,6 @@ func newestMetadata(v *ft.View, group string) (newest *ft.GroupMetadata) {
 		}
 	}
 	return newest
-}
-
-// groupInstance is one libvirt domain of a group's member. The replicas of a mirrored guest count too, because after a failover
-// the guest runs with its replica's metadata.
-type groupInstance struct {
-	uuid, domain string
-	host         ft.HostID
-	// hostIsDown is true if the host is not alive.
-	hostIsDown bool
 }
 
 // inGroup returns a predicate for the guests that have a group's metadata. It also matches guests that other members list and
@@ -128,12 +112,12 @@ func inGroup(v *ft.View, group string) func(*ft.Guest) bool {
 }
 
 // instancesOf returns the domains on all hosts that satisfy a predicate.
-func instancesOf(v *ft.View, matches func(*ft.Guest) bool) (out []groupInstance) {
+func instancesOf(v *ft.View, matches func(*ft.Guest) bool) (out []loop.GroupInstance) {
 	for i := range v.Hosts {
 		hv := &v.Hosts[i]
 		for j := range hv.Guests {
 			if g := &hv.Guests[j]; matches(g) {
-				out = append(out, groupInstance{g.UUID, g.Name, hv.Host, hv.State != ft.StateAlive})
+				out = append(out, loop.GroupInstance{Uuid: g.UUID, Domain: g.Name, Host: hv.Host, HostIsDown: hv.State != ft.StateAlive})
 			}
 		}
 	}
@@ -144,11 +128,11 @@ func instancesOf(v *ft.View, matches func(*ft.Guest) bool) (out []groupInstance)
 // ones.
 func groupMetadata(v *ft.View, s ft.GroupSet) (*ft.GroupMetadata, error) {
 	if err := ft.CheckName(s.Name); err != nil {
-		return nil, badInput("group: %v", err)
+		return nil, lookup.BadInput("group: %v", err)
 	}
 	m := &ft.GroupMetadata{Name: s.Name, Keep: cmp.Or(s.Keep, ft.DefaultKeep(len(s.Members))), Version: 1, SeparateBy: s.SeparateBy}
 	if err := m.SeparateBy.Check(); err != nil {
-		return nil, badInput("separate_by of group %s: %v", s.Name, err)
+		return nil, lookup.BadInput("separate_by of group %s: %v", s.Name, err)
 	}
 	for _, name := range s.Members {
 		g, at, err := guestNamed(v, name)
@@ -156,21 +140,21 @@ func groupMetadata(v *ft.View, s ft.GroupSet) (*ft.GroupMetadata, error) {
 		case err != nil:
 			return nil, err
 		case m.Has(g.UUID):
-			return nil, badInput("group %s: %s is named twice", s.Name, name)
+			return nil, lookup.BadInput("group %s: %s is named twice", s.Name, name)
 		}
 		// Look the guest up in the snapshot, because its own metadata may be out of date or not reported yet.
 		if group := v.Snapshot.GroupOf(g.UUID); group != nil && group.Name != s.Name {
-			return nil, badInput("guest %s on %s is in group %s: first run ftctl group unset %s, or remove the guest from that group", g.Name, at, group.Name, group.Name)
+			return nil, lookup.BadInput("guest %s on %s is in group %s: first run ftctl group unset %s, or remove the guest from that group", g.Name, at, group.Name, group.Name)
 		}
 		m.Members = append(m.Members, ft.GroupGuest{UUID: g.UUID, Name: g.Name, Pinned: slices.Contains(s.Pinned, name)})
 	}
 	for _, name := range s.Pinned {
 		if !slices.Contains(s.Members, name) {
-			return nil, badInput("group %s: %s cannot be pinned, because it is not a member", s.Name, name)
+			return nil, lookup.BadInput("group %s: %s cannot be pinned, because it is not a member", s.Name, name)
 		}
 	}
 	if err := ft.CheckKeep(m.Keep, len(m.Members)); err != nil {
-		return nil, badInput("group %s: %v", s.Name, err)
+		return nil, lookup.BadInput("group %s: %v", s.Name, err)
 	}
 	if previous := newestMetadata(v, s.Name); previous != nil {
 		m.Version = max(m.Version, previous.Version+1)
@@ -185,7 +169,7 @@ func guestNamed(v *ft.View, name string) (*ft.Guest, ft.HostID, error) {
 	if !hasHost {
 		host, domain = "", name
 	} else if v.Host(ft.HostID(host)) == nil {
-		return nil, "", noHost(v, ft.HostID(host))
+		return nil, "", lookup.NoHost(v, ft.HostID(host))
 	}
 	var found *ft.Guest
 	var at ft.HostID
@@ -199,7 +183,7 @@ func guestNamed(v *ft.View, name string) (*ft.Guest, ft.HostID, error) {
 			switch {
 			case g.Name != domain:
 			case found != nil && found.UUID != g.UUID:
-				return nil, "", badInput("there is a guest %s on %s and on %s: specify it as %s", domain, at, hv.Host, text.Shell(string(at)+"/"+domain))
+				return nil, "", lookup.BadInput("there is a guest %s on %s and on %s: specify it as %s", domain, at, hv.Host, text.Shell(string(at)+"/"+domain))
 			case found == nil || g.State.Active():
 				found, at = g, hv.Host
 			}
@@ -208,18 +192,5 @@ func guestNamed(v *ft.View, name string) (*ft.Guest, ft.HostID, error) {
 	if found != nil {
 		return found, at, nil
 	}
-	return nil, "", noGuest(v, domain, ft.HostID(host))
-}
-
-// setGroup writes a group's metadata into one domain. If m is nil, it removes them.
-func (c *Core) setGroup(ctx context.Context, s groupInstance, m *ft.GroupMetadata) error {
-	if err := api.StopDryRun(ctx); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
-	defer cancel()
-	if err := c.o.SetGroup(ctx, s.host, s.uuid, m); err != nil {
-		return fmt.Errorf("guest %s on %s: %w", s.domain, s.host, err)
-	}
-	return nil
+	return nil, "", lookup.NoGuest(v, domain, ft.HostID(host))
 }

@@ -8,7 +8,9 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
+	"ftagent/internal/leader/control/backups"
+	"ftagent/internal/leader/control/loop"
 )
 
 // startEventsMax is the number of changed start orders above which a request gets one event, instead of one for each guest. A
@@ -23,7 +25,7 @@ func (b API) ChangeGuests(ctx context.Context, r wire.GuestChanges) (wire.Guests
 		return wire.GuestsChanged{}, err
 	}
 	v := l.View()
-	orders := leader.StartOrders(l.Voter.Ledger().FailoverRecords)
+	orders := assess.StartOrders(l.Voter.Ledger().FailoverRecords)
 	resp := wire.GuestsChanged{Results: make([]wire.GuestChanged, len(r.Guests))}
 	var starts []ft.StartChange
 	for i, change := range r.Guests {
@@ -45,12 +47,12 @@ func (b API) ChangeGuests(ctx context.Context, r wire.GuestChanges) (wire.Guests
 		return resp, nil
 	}
 	entry := ledger.Entry{Kind: ledger.EntryObserved, AuditInfo: ft.AuditInfo{By: r.By}, Starts: starts, Events: startEvents(&v, starts)}
-	return resp, writeFault(l.Write(ctx, entry), "the start orders were changed")
+	return resp, loop.WriteFault(l.Write(ctx, entry), "the start orders were changed")
 }
 
 // changeGuest changes the hosts of one guest, and returns its validated start order, which the caller must store.
 func (l *Controller) changeGuest(ctx context.Context, v *ft.View, orders ft.StartOrders, change wire.GuestChange, by string) (order ft.StartOrder, note string, err error) {
-	record := l.failoverRecord(change.Pair)
+	record := l.FailoverRecord(change.Pair)
 	if record.Revision == 0 {
 		return order, "", noRecordYet(v, change.Pair)
 	}
@@ -66,7 +68,7 @@ func (l *Controller) changeGuest(ctx context.Context, v *ft.View, orders ft.Star
 
 func startEvents(v *ft.View, starts []ft.StartChange) (events []ft.Event) {
 	if len(starts) > startEventsMax {
-		return operatorEvent("the start orders of %d guests are changed", len(starts))
+		return backups.OperatorEvent("the start orders of %d guests are changed", len(starts))
 	}
 	for _, change := range starts {
 		events = append(events, startEvent(v, change))

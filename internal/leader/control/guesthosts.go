@@ -11,7 +11,9 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/allowedhosts"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
 )
 
 // This file stores a guest's allowed hosts and its preferred host in the ledger, the replicated cluster state. No host is
@@ -27,7 +29,7 @@ func (l *Controller) changeHosts(ctx context.Context, v *ft.View, pair string, r
 	if err != nil {
 		return wire.OperationResponse{}, err
 	}
-	hosts := l.failoverRecord(pair).Hosts
+	hosts := l.FailoverRecord(pair).Hosts
 	if change != nil {
 		hosts = change.Applied(hosts)
 	}
@@ -54,7 +56,7 @@ func (l *Controller) changeHosts(ctx context.Context, v *ft.View, pair string, r
 // there is no such guest, or if a host reports another guest with that name.
 func (l *Controller) pairOfUnreportedGuest(v *ft.View, name string) string {
 	for _, host := range v.Hosts {
-		if slices.ContainsFunc(host.Guests, func(g ft.Guest) bool { return g.Name == name && !isCopy(&g) }) {
+		if slices.ContainsFunc(host.Guests, func(g ft.Guest) bool { return g.Name == name && !lookup.IsCopy(&g) }) {
 			return ""
 		}
 	}
@@ -72,13 +74,13 @@ func (l *Controller) wantedHosts(v *ft.View, guest ft.Pair, current ft.GuestHost
 	if spec == (wire.HostsSpec{}) {
 		return current, nil
 	}
-	return leader.WantedHosts(leader.HostsFor(v, l.Voter.Ledger().Controls, guest), current, guestHost, spec)
+	return allowedhosts.WantedHosts(allowedhosts.HostsFor(v, l.Voter.Ledger().Controls, guest), current, guestHost, spec)
 }
 
 // hostsChangeOf validates a request for a protected guest, and returns the change to store. It returns nil if the guest already
 // has the requested values.
 func (l *Controller) hostsChangeOf(v *ft.View, pair string, r wire.ProtectRequest) (*ledger.HostsChange, error) {
-	record := l.failoverRecord(pair)
+	record := l.FailoverRecord(pair)
 	guest := ft.Pair{Separation: r.Separation, SeparateBy: r.SeparateBy}
 	if r.Separation == ft.LevelUnset && len(r.SeparateBy) == 0 {
 		guest = *cmp.Or(ft.PairByName(v.Snapshot.Pairs, pair), &guest)
@@ -128,7 +130,7 @@ func (l *Controller) storeHosts(ctx context.Context, v *ft.View, change *ledger.
 	}
 	event := ft.Event{Kind: ft.EventOperator, Pair: change.Pair, Text: v.Snapshot.Called(change.Pair) + " " + describeHostsChange(change)}
 	entry := ledger.Entry{Kind: ledger.EntryObserved, AuditInfo: ft.AuditInfo{By: by}, Hosts: change, Events: []ft.Event{event}}
-	return writeFault(l.Write(ctx, entry), "the allowed and preferred hosts were changed")
+	return loop.WriteFault(l.Write(ctx, entry), "the allowed and preferred hosts were changed")
 }
 
 // describeHostsChange returns a text that can follow the guest's name.
@@ -156,7 +158,7 @@ func outsideAllowedNote(s *ft.Snapshot, pair ft.Pair, allowed ft.AllowedHosts) s
 	if len(hosts) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("it %s; run ftctl rebalance to move it", leader.DescribeOutside(&pair, hosts))
+	return fmt.Sprintf("it %s; run ftctl rebalance to move it", allowedhosts.DescribeOutside(&pair, hosts))
 }
 
 // firstHostsChange returns the change that accompanies the beginning of a guest's protection. It returns nil if the guest has the

@@ -5,7 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/status"
 	"ftagent/internal/monitor/metrics"
 	"ftagent/internal/planner"
 )
@@ -17,14 +17,14 @@ func (l *Controller) Sample() *metrics.Cluster {
 	committed := l.Voter.Ledger()
 	c := &metrics.Cluster{
 		Status: l.userStatus(v, committed), NPlusOne: map[string]bool{},
-		Held: committed.Run != nil && committed.Run.Outcome == ft.RunRunning && l.holdReason(&v) != "",
+		Held: committed.Run != nil && committed.Run.Outcome == ft.RunRunning && l.HoldReason(&v) != "",
 	}
 	for i := range c.Status.Pairs {
 		if exposure, known := committed.Compliance.Of(c.Status.Pairs[i].Name); known {
 			c.Exposures = append(c.Exposures, exposure.At(startedAt))
 		}
 	}
-	shown := leader.Shown(startedAt, l.stateWith(committed), v)
+	shown := status.Shown(startedAt, l.StateWith(committed), v)
 	// The N+1 metrics say whether the cluster would survive the loss of each fault domain. After an error they are omitted, and
 	// "ftctl drill" shows the reason.
 	survey, err := planner.DrillAll(shown.Snapshot.Shown(), ft.LevelUnset, planner.DrillOptions{Status: &c.Status})

@@ -13,7 +13,10 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/decide"
+	"ftagent/internal/leader/plans"
 )
 
 // This file dispatches an operator's cluster-wide commands, and implements pause, resume, maintenance and cancel. Each one
@@ -46,7 +49,7 @@ func (b API) Operate(ctx context.Context, o wire.Operation) (wire.OperationRespo
 	case ledger.EntryUnset, ledger.EntryRun, ledger.EntryIntent, ledger.EntryResult, ledger.EntryEnd, ledger.EntryPlan, ledger.EntryObserved,
 		ledger.EntryServe, ledger.EntryStandalone, ledger.EntryOffer, ledger.EntryFailover, ledger.EntryFailoverResult, ledger.EntryForget, ledger.EntryHostBack,
 		ledger.EntryFence, ledger.EntryFenceResult, ledger.EntryLedger, ledger.EntryNotified, ledger.EntryVoters, ledger.EntryCommit:
-		err = badInput("%q is not a valid operation: want pause, resume, cordon, uncordon, drain, undrain, cancel, forget-host or maintain", o.Do)
+		err = lookup.BadInput("%q is not a valid operation: want pause, resume, cordon, uncordon, drain, undrain, cancel, forget-host or maintain", o.Do)
 	}
 	if err == nil && !api.IsDryRun(ctx) {
 		l.log.Info().Stringer("do", o.Do).Str("target", resp.Target).Str("by", o.By).Str("reason", o.Reason).Bool("changed", resp.Changed).Msg("operator")
@@ -75,7 +78,7 @@ func (l *Controller) resume(ctx context.Context, o wire.Operation) (wire.Operati
 	committed := l.Voter.Ledger()
 	isPaused := committed.Controls.Pause != nil
 	resp := wire.OperationResponse{Changed: true, Note: l.describeResume(committed)}
-	lostHosts := l.releaseBrake(ctx)
+	lostHosts := l.ReleaseBrake(ctx)
 	switch {
 	case !isPaused && lostHosts == "":
 		return wire.OperationResponse{Text: "not paused (nothing to do)"}, nil
@@ -86,7 +89,7 @@ func (l *Controller) resume(ctx context.Context, o wire.Operation) (wire.Operati
 		return resp, nil
 	}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryResume, AuditInfo: auditInfo(o)}); err != nil {
-		return wire.OperationResponse{}, writeFault(err, "the cluster is resumed")
+		return wire.OperationResponse{}, loop.WriteFault(err, "the cluster is resumed")
 	}
 	resp.Text = "resumed"
 	return resp, nil
@@ -95,7 +98,7 @@ func (l *Controller) resume(ctx context.Context, o wire.Operation) (wire.Operati
 // describeResume returns a line for each kind of work that the leader has held back, and begins as soon as the cluster is resumed.
 func (l *Controller) describeResume(committed ledger.Ledger) string {
 	v := l.View()
-	failovers, fenced := leader.AfterResume(time.Now(), l.stateWith(committed), &v)
+	failovers, fenced := decide.AfterResume(time.Now(), l.StateWith(committed), &v)
 	var guests, lines []string
 	for _, f := range failovers {
 		guests = append(guests, fmt.Sprintf("%s to %s", v.Snapshot.Called(f.Pair), f.To))
@@ -116,17 +119,17 @@ func (l *Controller) describeResume(committed ledger.Ledger) string {
 func (l *Controller) maintain(ctx context.Context, o wire.Operation) (wire.OperationResponse, error) {
 	m := o.Maintenance
 	if m == nil {
-		return wire.OperationResponse{}, badInput("maintain: the progress is missing")
+		return wire.OperationResponse{}, lookup.BadInput("maintain: the progress is missing")
 	}
 	if err := m.Check(); err != nil {
-		return wire.OperationResponse{}, badInput("maintain: %v", err)
+		return wire.OperationResponse{}, lookup.BadInput("maintain: %v", err)
 	}
 	previous := l.Voter.Ledger().Controls.Maintenance
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryMaintain, Maintenance: m, AuditInfo: auditInfo(o)}); err != nil {
 		if errors.Is(err, ledger.ErrMaintenance) {
 			return wire.OperationResponse{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: err.Error() + ": see ftctl maintain status"}
 		}
-		return wire.OperationResponse{}, writeFault(err, "the progress of the maintenance was recorded")
+		return wire.OperationResponse{}, loop.WriteFault(err, "the progress of the maintenance was recorded")
 	}
 	return wire.OperationResponse{Changed: previous == nil || previous.Count != m.Count, Text: m.String()}, nil // Changed is false for a heartbeat.
 }
@@ -136,7 +139,7 @@ func (l *Controller) maintain(ctx context.Context, o wire.Operation) (wire.Opera
 func (l *Controller) cancel(ctx context.Context, o wire.Operation, endedDrain string) (wire.OperationResponse, error) {
 	committed := l.Voter.Ledger()
 	run := committed.Run
-	if leader.MayFollow(run, l.settings(), time.Now()) && refersToRun(o, run) {
+	if plans.MayFollow(run, l.settings(), time.Now()) && refersToRun(o, run) {
 		return l.endPlan(ctx, o, run, endedDrain)
 	}
 	if run == nil || run.Outcome != ft.RunRunning || !refersToRun(o, run) {
@@ -158,7 +161,7 @@ func (l *Controller) cancel(ctx context.Context, o wire.Operation, endedDrain st
 		return notRunning(l.Voter.Ledger(), run.Plan.ID)
 	}
 	if err != nil {
-		return wire.OperationResponse{}, writeFault(err, "the plan is cancelled")
+		return wire.OperationResponse{}, loop.WriteFault(err, "the plan is cancelled")
 	}
 	resp.Changed = true
 	return resp, nil
@@ -185,7 +188,7 @@ func (l *Controller) endPlan(ctx context.Context, o wire.Operation, run *ft.Run,
 		return l.cancel(ctx, o, endedDrain) // The follow-up plan has started in the meantime, so cancel that one.
 	}
 	if err != nil {
-		return wire.OperationResponse{}, writeFault(err, "the plan is cancelled")
+		return wire.OperationResponse{}, loop.WriteFault(err, "the plan is cancelled")
 	}
 	return wire.OperationResponse{Changed: true, Target: run.Plan.ID, Text: fmt.Sprintf("plan %s has already ended: no follow-up plan will be created", run.Plan.ID)}, nil
 }

@@ -11,21 +11,16 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/reported"
+	"ftagent/internal/leader/view"
 )
 
 // This file implements "ftctl pair set" and "ftctl pair unset". A pair is a primary and a secondary, each of them called an
 // instance, and is defined by pair metadata in their libvirt domains. In a replicated pair, these are two separate guests, such
 // as a database and its standby. In a mirrored or COLO pair (Mechanism.IsMirroredOrCOLO), they are two copies of one guest, whose
 // protection is also recorded in the ledger, the replicated cluster state.
-
-// metadataTimeout limits a request that reads or writes one guest's metadata.
-const metadataTimeout = 5 * time.Second
-
-// badInput returns a fault that blames the operator's input, with a formatted text.
-func badInput(format string, a ...any) error {
-	return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf(format, a...)}
-}
 
 // SetPair makes two existing guests a pair, by writing pair metadata into both. If the secondary's metadata cannot be written,
 // the primary gets its old metadata back.
@@ -35,16 +30,16 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 		return err
 	}
 	if err := ft.CheckName(p.Name); err != nil {
-		return badInput("pair: %v", err)
+		return lookup.BadInput("pair: %v", err)
 	}
 	if err := p.Migration.Check(); err != nil {
-		return badInput("pair %s: %v", p.Name, err)
+		return lookup.BadInput("pair %s: %v", p.Name, err)
 	}
 	if err := p.SeparateBy.Check(); err != nil {
-		return badInput("separate_by of pair %s: %v", p.Name, err)
+		return lookup.BadInput("separate_by of pair %s: %v", p.Name, err)
 	}
 	if p.Primary.Host == p.Secondary.Host {
-		return badInput("both guests are on %s: the primary and the secondary of a pair must run on different hosts", p.Primary.Host)
+		return lookup.BadInput("both guests are on %s: the primary and the secondary of a pair must run on different hosts", p.Primary.Host)
 	}
 	v := l.View()
 	committed := b.Voter.Ledger()
@@ -64,13 +59,13 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 		return err
 	}
 	meta := ft.PairMetadata{Name: p.Name, Role: ft.RolePrimary, Mechanism: p.Mechanism, Separation: p.Separation, SeparateBy: p.SeparateBy, Pinned: p.Pinned, Migration: p.Migration}
-	beginsProtection := p.Mechanism.IsMirroredOrCOLO() && !leader.OwnershipOf(&committed, &v, primary.UUID, p.Name).Spec.Protected
+	beginsProtection := p.Mechanism.IsMirroredOrCOLO() && !reported.OwnershipOf(&committed, &v, primary.UUID, p.Name).Spec.Protected
 	if beginsProtection {
 		if _, err := l.beginProtection(ctx, &v, p.Name, ft.Instance{Domain: primary.Name, Host: p.Primary.Host, UUID: primary.UUID}, meta.Settings(), wire.ProtectRequest{}); err != nil {
 			return err
 		}
 	}
-	if err := l.setPair(ctx, p.Primary, &meta); err != nil {
+	if err := l.SetPair(ctx, p.Primary, &meta); err != nil {
 		if beginsProtection {
 			_ = l.endProtection(context.WithoutCancel(ctx), &v, p.Name) // If this fails too, the leader writes the metadata later.
 		}
@@ -78,8 +73,8 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 	}
 	second := meta
 	second.Role = ft.RoleSecondary
-	if err := l.setPair(ctx, p.Secondary, &second); err != nil {
-		return errors.Join(err, l.setPair(context.WithoutCancel(ctx), p.Primary, primary.Pair))
+	if err := l.SetPair(ctx, p.Secondary, &second); err != nil {
+		return errors.Join(err, l.SetPair(context.WithoutCancel(ctx), p.Primary, primary.Pair))
 	}
 	l.awaitPair(ctx, p)
 	if !record.Replicated || record.UUID == primary.UUID {
@@ -88,7 +83,7 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 	// The pair was failed over earlier, and the ledger still lists the guest that took over then as the primary.
 	instance := ft.LeaseHolder{Pair: p.Name, UUID: primary.UUID, Host: p.Primary.Host}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryServe, Instance: &instance}); err != nil {
-		return writeFault(err, fmt.Sprintf("%s is the primary of %s", p.Primary.Domain, p.Name))
+		return loop.WriteFault(err, fmt.Sprintf("%s is the primary of %s", p.Primary.Domain, p.Name))
 	}
 	return nil
 }
@@ -102,7 +97,7 @@ func checkNoOtherInstance(v *ft.View, record ft.FailoverRecord, pair string, uui
 			formerPrimary := hv.State == ft.StateDead && record.Replicated && g.UUID != record.UUID
 			inPair := g.Pair != nil && g.Pair.Name == pair
 			if inPair && !slices.Contains(uuids, g.UUID) && !formerPrimary {
-				return badInput("guest %s on %s is already the %v of pair %s: first run ftctl pair unset %s", g.Name, hv.Host, g.Pair.Role, pair, pair)
+				return lookup.BadInput("guest %s on %s is already the %v of pair %s: first run ftctl pair unset %s", g.Name, hv.Host, g.Pair.Role, pair, pair)
 			}
 		}
 	}
@@ -170,21 +165,21 @@ func isInstance(v *ft.View, pair string, instance ft.Instance, role ft.Role) boo
 func findPairableGuest(v *ft.View, pair string, instance ft.Instance) (ft.Guest, error) {
 	hv := v.Host(instance.Host)
 	if hv == nil {
-		return ft.Guest{}, noHost(v, instance.Host)
+		return ft.Guest{}, lookup.NoHost(v, instance.Host)
 	}
 	if !hv.Known {
-		return ft.Guest{}, badInput("%s has not reported its guests to the leader yet", instance.Host)
+		return ft.Guest{}, lookup.BadInput("%s has not reported its guests to the leader yet", instance.Host)
 	}
 	for _, g := range hv.Guests {
 		if g.Name != instance.Domain {
 			continue
 		}
 		if g.Pair != nil && g.Pair.Name != pair {
-			return ft.Guest{}, badInput("guest %s on %s is the %v of pair %s: remove the pair first (ftctl pair unset)", g.Name, instance.Host, g.Pair.Role, g.Pair.Name)
+			return ft.Guest{}, lookup.BadInput("guest %s on %s is the %v of pair %s: remove the pair first (ftctl pair unset)", g.Name, instance.Host, g.Pair.Role, g.Pair.Name)
 		}
 		return g, nil
 	}
-	return ft.Guest{}, noGuest(v, instance.Domain, instance.Host)
+	return ft.Guest{}, lookup.NoGuest(v, instance.Domain, instance.Host)
 }
 
 // UnsetPair removes a pair's metadata from every guest that has them, and ends the protection if there is one. If name is the
@@ -195,14 +190,14 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 		return err
 	}
 	v := l.View()
-	if pair := leader.MissingPair(&v, name); pair != "" {
+	if pair := view.MissingPair(&v, name); pair != "" {
 		return l.removeReplicas(ctx, &v, pair, name)
 	}
 	if err := checkNotLastCopy(&v, name); err != nil { // Without its metadata, the replica would look like an independent guest.
 		return err
 	}
 	instances, protected := pairedByHand(&v, name)
-	record := l.failoverRecord(name)
+	record := l.FailoverRecord(name)
 	if len(instances) == 0 && record.UUID != "" && !record.Replicated {
 		// The guest may be protected although no host has reported it, or it has lost its metadata.
 		protected = protected || !l.protectionHasEnded(name)
@@ -212,7 +207,7 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 			return err
 		}
 	} else if _, recorded := l.Voter.Ledger().Compliance.Status(name); len(instances) == 0 && !recorded {
-		return noPair(&v, name)
+		return lookup.NoPair(&v, name)
 	} else if err := l.endProtection(ctx, &v, name); err != nil { // "ftctl pair set" can begin a protection too.
 		return err
 	}
@@ -241,7 +236,7 @@ func pairedByHand(v *ft.View, pair string) (instances []ft.Instance, protected b
 func (l *Controller) unsetInstances(ctx context.Context, pair string, instances []ft.Instance) error {
 	var errs []error
 	for _, instance := range instances {
-		errs = append(errs, l.setPair(ctx, instance, nil))
+		errs = append(errs, l.SetPair(ctx, instance, nil))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
@@ -275,7 +270,7 @@ func (l *Controller) forgetReplicated(ctx context.Context, pair string) error {
 		} else if recorded {
 			timesAbsent = 0
 			if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Pairs: []ft.PairChange{{Pair: pair, Gone: true}}}); err != nil {
-				return writeFault(err, pair+" is no longer protected")
+				return loop.WriteFault(err, pair+" is no longer protected")
 			}
 		} else {
 			timesAbsent++

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader/control/lookup"
 )
 
 // ChangeProtection changes the settings of a protected guest and its replicas: how far apart they must be (the separation),
@@ -21,10 +22,10 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 		return resp, err
 	}
 	if err := r.SeparateBy.Check(); err != nil {
-		return resp, badInput("separate_by: %v", err)
+		return resp, lookup.BadInput("separate_by: %v", err)
 	}
 	v := l.View()
-	protected := findProtected(&v, r.Guest)
+	protected := lookup.FindProtected(&v, r.Guest)
 	if protected == nil {
 		return l.changeHosts(ctx, &v, l.pairOfUnreportedGuest(&v, r.Guest), r)
 	}
@@ -38,7 +39,7 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 		case r.Kind != ft.MechanismReplicated && r.Kind != kind:
 			return resp, nil
 		case r.RequireWatchdog && !kind.Has(ft.DiskReplica):
-			return resp, badInput("--require-watchdog is for mirrored guests")
+			return resp, lookup.BadInput("--require-watchdog is for mirrored guests")
 		}
 		if err := checkLogMode(r.ActivityLog, instance.settings.Mechanism); err != nil {
 			return resp, err
@@ -83,10 +84,10 @@ func describeSettings(r wire.ProtectRequest) string {
 // checkLogMode returns an error if a guest with this kind of protection cannot use the requested mode of the activity log.
 func checkLogMode(mode ft.LogMode, kind ft.Mechanism) error {
 	if err := mode.Check(); err != nil {
-		return badInput("--activity-log: %v", err)
+		return lookup.BadInput("--activity-log: %v", err)
 	}
 	if mode != "" && !kind.Has(ft.DiskReplica) {
-		return badInput("--activity-log is for mirrored guests")
+		return lookup.BadInput("--activity-log is for mirrored guests")
 	}
 	return nil
 }

@@ -11,6 +11,8 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
 )
 
 const (
@@ -24,10 +26,10 @@ const (
 func (l *Controller) pause(ctx context.Context, o wire.Operation) (wire.OperationResponse, error) {
 	now := time.Now()
 	if o.ForS < 0 || o.ForS > int64(pauseMax/time.Second) {
-		return wire.OperationResponse{}, badInput("pause for %d s: want more than 0 and at most %v; ftctl pause --forever lasts until you resume", o.ForS, pauseMax)
+		return wire.OperationResponse{}, lookup.BadInput("pause for %d s: want more than 0 and at most %v; ftctl pause --forever lasts until you resume", o.ForS, pauseMax)
 	}
 	if o.Forever && o.ForS != 0 {
-		return wire.OperationResponse{}, badInput("a pause cannot both have a duration and last forever")
+		return wire.OperationResponse{}, lookup.BadInput("a pause cannot both have a duration and last forever")
 	}
 	committed := l.Voter.Ledger()
 	if current := committed.Controls.Pause; current != nil && isPausedAsRequested(current, o, now) {
@@ -38,7 +40,7 @@ func (l *Controller) pause(ctx context.Context, o wire.Operation) (wire.Operatio
 		return wire.OperationResponse{Changed: true, Note: aboutEnd}, nil
 	}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryPause, AuditInfo: pause.AuditInfo, Until: pause.Until, EndsAfter: pause.EndsAfter}); err != nil {
-		return wire.OperationResponse{}, writeFault(err, "the cluster is paused")
+		return wire.OperationResponse{}, loop.WriteFault(err, "the cluster is paused")
 	}
 	var notes []string
 	if aboutEnd != "" {

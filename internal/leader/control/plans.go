@@ -4,14 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
-	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/moves"
+	"ftagent/internal/leader/switchover"
 	"ftagent/internal/planner"
 )
 
@@ -31,14 +32,14 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 		return ft.Plan{}, err
 	}
 	if r.Migrate != nil {
-		return l.planNewProcess(ctx, &v, r)
+		return l.checker.PlanNewProcess(ctx, &v, r)
 	}
 	if r.Leave != nil {
-		return l.planLeaving(ctx, &v, r)
+		return l.checker.PlanLeaving(ctx, &v, r)
 	}
 	for i, d := range r.Drain {
 		if r.Drain[i], err = canonicalTarget(v.Snapshot, d); err != nil {
-			return ft.Plan{}, badInput("drain: %v", err)
+			return ft.Plan{}, lookup.BadInput("drain: %v", err)
 		}
 	}
 	options, err := planner.OptionsOf(v.Snapshot.Policy, r)
@@ -68,7 +69,7 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	if err != nil {
 		return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseOf(err), Text: err.Error()}
 	}
-	return plan, l.storePlan(ctx, plan, v.Snapshot.Movable(), r)
+	return plan, l.checker.StorePlan(ctx, plan, v.Snapshot.Movable(), r)
 }
 
 // checkSettled returns an error if the view is not complete enough to make a plan.
@@ -80,25 +81,6 @@ func checkSettled(v *ft.View) error {
 		Code: ft.FaultRefused, Cause: ft.CauseUnsettled, Text: "cannot create a plan while the view is not settled: " + v.Unsettled,
 		Hint: "try again in a moment; ftctl status shows what is missing",
 	}
-}
-
-// storePlan writes a plan to the ledger, together with the pairs that it moves. It does nothing in a dry run, or if the plan has
-// no moves or is already stored. A plan's ID is derived from its content.
-func (l *Controller) storePlan(ctx context.Context, plan ft.Plan, pairs []ft.Pair, r wire.PlanRequest) error {
-	committed := l.Voter.Ledger()
-	if api.IsDryRun(ctx) || len(plan.Moves) == 0 || committed.Stored(plan.ID) != nil {
-		return nil
-	}
-	moved := map[string]bool{}
-	for _, m := range plan.Moves {
-		moved[m.Pair] = true
-	}
-	pairs = slices.DeleteFunc(slices.Clone(pairs), func(q ft.Pair) bool { return !moved[q.Name] })
-	err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryPlan, AuditInfo: ft.AuditInfo{By: r.By}, Plan: &ft.StoredPlan{Plan: plan, Pairs: pairs, Drain: r.Drain}})
-	if err != nil {
-		return writeFault(err, "the plan can be applied")
-	}
-	return nil
 }
 
 // Plans lists the stored plans that may be applied, and the runs of earlier plans.
@@ -151,9 +133,9 @@ func (b API) Apply(ctx context.Context, id string, r wire.ApplyRequest) error {
 	run := &ft.Run{Plan: p.Plan, Pairs: p.Pairs, By: r.By, Drain: p.Drain}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryRun, AuditInfo: ft.AuditInfo{By: r.By}, Run: run}); err != nil {
 		if errors.Is(err, ledger.ErrBusy) {
-			return leader.BusyFault(l.Voter.Ledger().Run)
+			return switchover.BusyFault(l.Voter.Ledger().Run)
 		}
-		return writeFault(err, "the plan starts")
+		return loop.WriteFault(err, "the plan starts")
 	}
 	l.log.Info().Str("plan", id).Str("by", r.By).Int("moves", len(p.Plan.Moves)).Msg("plan started")
 	return nil
@@ -163,13 +145,13 @@ func (b API) Apply(ctx context.Context, id string, r wire.ApplyRequest) error {
 // longer fits the view.
 func (l *Controller) mayStart(committed ledger.Ledger, p ft.StoredPlan) error {
 	if run := committed.Run; run != nil && run.Outcome == ft.RunRunning {
-		return leader.BusyFault(run)
+		return switchover.BusyFault(run)
 	}
 	if why := pauseReason(committed, time.Now()); why != "" {
 		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "run ftctl resume to end the pause"}
 	}
 	v := l.View()
-	return leader.CheckPlan(&v, p.Plan, p.Pairs)
+	return moves.CheckPlan(&v, p.Plan, p.Pairs)
 }
 
 // byWhom returns " by NAME" for use in a message, or an empty string if the name is empty.

@@ -11,7 +11,11 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/failover"
+	"ftagent/internal/leader/restores"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -25,14 +29,14 @@ func (b API) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse
 	v := l.View()
 	isStart := r.Do == wire.PowerStart
 	if powerEvents[r.Do] == "" && !r.Do.SetsAutostart() {
-		return wire.PowerResponse{}, badInput("do %q: want start, shutdown, destroy, reboot or autostart", r.Do)
+		return wire.PowerResponse{}, lookup.BadInput("do %q: want start, shutdown, destroy, reboot or autostart", r.Do)
 	}
 	if ft.PairByName(v.Snapshot.Pairs, r.Pair) == nil {
-		return wire.PowerResponse{}, noPair(&v, r.Pair)
+		return wire.PowerResponse{}, lookup.NoPair(&v, r.Pair)
 	}
-	host, guest, err := leader.PrimaryHost(time.Now(), l.stateWith(l.Voter.Ledger()), &v, r.Pair, r.Do)
+	host, guest, err := assess.PrimaryHost(time.Now(), l.StateWith(l.Voter.Ledger()), &v, r.Pair, r.Do)
 	if err == nil && !r.Do.SetsAutostart() {
-		err = leader.CheckPowerDuringRollback(&v, host, guest.UUID)
+		err = restores.CheckPowerDuringRollback(&v, host, guest.UUID)
 	}
 	if err == nil && r.Do == wire.PowerReboot && !guest.State.Active() {
 		err = &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is off on %s", guest.Called(), host), Hint: "ftctl start " + text.Shell(guest.Called())}
@@ -62,13 +66,13 @@ func (b API) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse
 	// If libvirt refuses a start, the host withdraws it. The replica then stays current, and can take over.
 	withdrawn := ft.CauseOf(err) == ft.CauseCannotStart
 	if withdrawn {
-		l.retryPromotion(r.Pair)
+		l.RetryPromotion(r.Pair)
 	}
 	if withdrawn || err == nil && guest.StartFailure != nil { // Wait for the report, or the next status would show the result of an earlier start.
-		l.awaitReports(ctx, func(v *ft.View) bool { return leader.HasWithdrawn(v, host, guest.UUID) == withdrawn })
+		l.awaitReports(ctx, func(v *ft.View) bool { return failover.HasWithdrawn(v, host, guest.UUID) == withdrawn })
 	}
 	if err == nil && isStart && !guest.State.Active() {
-		l.awaitReports(ctx, func(v *ft.View) bool { return isStartReported(guestOn(v, host, guest.UUID)) })
+		l.awaitReports(ctx, func(v *ft.View) bool { return isStartReported(lookup.GuestOn(v, host, guest.UUID)) })
 	}
 	resp := wire.PowerResponse{Pair: r.Pair, Host: host, Changed: guest.State.Active() != isStart}
 	if err == nil && resp.Changed {
@@ -93,7 +97,7 @@ func isStartReported(g *ft.Guest) bool {
 // that stop, or after another order has succeeded.
 func (l *Controller) orderPower(ctx context.Context, host ft.HostID, guest ft.Guest, o wire.PowerOrder, isStopAll bool) error {
 	if isStopAll && guest.State.Active() { // Wait until the ledger knows that the guest runs. Recording a recent start later would clear the flag.
-		l.awaitReports(ctx, func(*ft.View) bool { return !l.failoverRecord(o.Pair).LastKnown.Stopped.IsOff() })
+		l.awaitReports(ctx, func(*ft.View) bool { return !l.FailoverRecord(o.Pair).LastKnown.Stopped.IsOff() })
 	}
 	if isStopAll && (guest.State.Active() || guest.StartDue) {
 		if err := l.setStoppedWithAll(ctx, o.Pair, true); err != nil {
@@ -115,23 +119,10 @@ func (l *Controller) orderPower(ctx context.Context, host ft.HostID, guest ft.Gu
 
 // setStoppedWithAll sets or clears ft.FailoverRecord.StoppedWithAll, unless it already has that value.
 func (l *Controller) setStoppedWithAll(ctx context.Context, pair string, stopped bool) error {
-	if l.failoverRecord(pair).StoppedWithAll == stopped {
+	if l.FailoverRecord(pair).StoppedWithAll == stopped {
 		return nil
 	}
-	return writeFault(l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Target: pair, StoppedWithAll: &stopped}), "ftctl start --all would start the guest")
-}
-
-// retryPromotion makes the leader retry the promotion of a pair's open failover, if no host has been able to start the guest so
-// far.
-func (c *Core) retryPromotion(pair string) {
-	record := c.failoverRecord(pair)
-	if !record.FailoverInProgress() || !leader.HasWithdrawn(new(c.View()), record.Failover.From, record.UUID) {
-		return
-	}
-	defer c.o.Wake()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.replies = c.replies.Retried(pair)
+	return loop.WriteFault(l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Target: pair, StoppedWithAll: &stopped}), "ftctl start --all would start the guest")
 }
 
 // setAutostart sends an order that changes a guest's autostart. It waits briefly for the host's report, so that the next status

@@ -13,7 +13,11 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/control/preflight"
+	"ftagent/internal/leader/records"
+	"ftagent/internal/leader/view"
 )
 
 // This file implements the first half of "ftctl protect": it checks the guest, records the protection in the ledger (the
@@ -34,16 +38,16 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	}
 	v := l.awaitSteadyView(ctx, r)
 	if r.To != "" && v.Host(r.To) == nil {
-		return wire.Protecting{}, noHost(&v, r.To)
+		return wire.Protecting{}, lookup.NoHost(&v, r.To)
 	}
-	existing := findProtected(&v, r.Guest)
+	existing := lookup.FindProtected(&v, r.Guest)
 	switch {
 	// The guest is not protected yet.
 	case existing == nil:
 	case r.Rule != "" && l.Voter.Ledger().RuleGuests[existing.UUID].Stage != ft.RuleCopying && !l.protectionHasEnded(existing.Pair):
 		return wire.Protecting{}, errRuleOvertaken
 	case existing.LostMetadata: // The guest's definition was replaced by one without our metadata, so the pair begins again.
-		r.Guest = cmp.Or(unpairedGuestName(&v, existing.UUID), r.Guest)
+		r.Guest = cmp.Or(lookup.UnpairedGuestName(&v, existing.UUID), r.Guest)
 	case l.protectionHasEnded(existing.Pair): // Refuse for now, because a new secondary could get the generation of a lost one.
 		return wire.Protecting{}, &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("the protection of %s is being removed, and its host has not confirmed the removal yet", r.Guest),
@@ -52,19 +56,19 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	default:
 		return l.changeProtected(ctx, &v, existing.Pair, r)
 	}
-	host, g, err := findUnprotected(&v, r)
+	host, g, err := lookup.FindUnprotected(&v, r)
 	if err == nil && r.Rule != "" {
 		err = l.checkRuleApplies(&v, host, g)
 	}
 	if err != nil {
 		return wire.Protecting{}, err
 	}
-	if err := leader.CheckStays(new(l.Voter.Ledger()), ft.Instance{Domain: g.Name, UUID: g.UUID}); err != nil {
+	if err := records.CheckStays(new(l.Voter.Ledger()), ft.Instance{Domain: g.Name, UUID: g.UUID}); err != nil {
 		return wire.Protecting{}, err
 	}
 	// Refuse if a replicated pair has this name, because commands could not tell the guest from that pair.
 	if p := ft.PairByName(v.Snapshot.Pairs, g.Name); p != nil && !p.Mechanism.IsMirroredOrCOLO() {
-		return wire.Protecting{}, badInput("there is already a %v pair %s: unset it first", p.Mechanism, p.Name)
+		return wire.Protecting{}, lookup.BadInput("there is already a %v pair %s: unset it first", p.Mechanism, p.Name)
 	}
 	if r.Kind, err = l.kindOrDefault(r.Kind); err != nil {
 		return wire.Protecting{}, err
@@ -73,9 +77,9 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		return wire.Protecting{}, err
 	}
 	if r.RequireWatchdog && !r.Kind.Has(ft.DiskReplica) {
-		return wire.Protecting{}, badInput("--require-watchdog is for mirrored guests")
+		return wire.Protecting{}, lookup.BadInput("--require-watchdog is for mirrored guests")
 	}
-	pair := asPair(newPairNames(&v).nameFor(g), host, g.CountedAs(r.Kind), r.Separation, r.SeparateBy)
+	pair := preflight.AsPair(lookup.NewPairNames(&v).NameFor(g), host, g.CountedAs(r.Kind), r.Separation, r.SeparateBy)
 	pair.Mechanism = r.Kind
 	var earlierHosts ft.GuestHosts
 	if existing != nil {
@@ -88,7 +92,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	}
 	r.Hosts = wire.InheritedHosts(hosts)
 	pair.AllowedHosts = hosts.Allowed
-	pair.Namesakes = leader.Namesakes(&v, pair)
+	pair.Namesakes = view.Namesakes(&v, pair)
 	spec, err := l.checkProtectable(ctx, &v, pair, r.To)
 	if err != nil {
 		return wire.Protecting{}, err
@@ -109,15 +113,15 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if note := outsideAllowedNote(&v.Snapshot, pair, hosts.Allowed); note != "" {
 		resp.Notes = append(resp.Notes, note)
 	}
-	resp.Notes = append(resp.Notes, leader.NotesOnDeletedNamesakes(&v, g)...)
+	resp.Notes = append(resp.Notes, view.NotesOnDeletedNamesakes(&v, g)...)
 	if r.Check {
 		if resp.Restart {
-			resp.Migrate, resp.Stays = l.offerMigration(ctx, &v, pair)
+			resp.Migrate, resp.Stays = l.checker.OfferMigration(ctx, &v, pair)
 		}
-		resp.Images, resp.Shortfall = l.previewReplicas(ctx, &v, pair, r)
+		resp.Images, resp.Shortfall = l.checker.PreviewReplicas(ctx, &v, pair, r)
 		return resp, nil
 	}
-	if err := checkPlacement(&v, pair, r.To); err != nil && existing == nil {
+	if err := preflight.CheckPlacement(&v, pair, r.To); err != nil && existing == nil {
 		return resp, err
 	}
 	return resp, l.makePrimary(ctx, &v, resp, g, r)
@@ -140,7 +144,7 @@ func (l *Controller) makePrimary(ctx context.Context, v *ft.View, protecting wir
 			return err
 		}
 	}
-	if err := l.setPair(ctx, guest, new(settings.Primary(name, baseGeneration))); err != nil {
+	if err := l.SetPair(ctx, guest, new(settings.Primary(name, baseGeneration))); err != nil {
 		_ = l.endProtection(context.WithoutCancel(ctx), v, name) // If this fails too, the leader writes the metadata later.
 		return err
 	}
@@ -165,7 +169,7 @@ func (l *Controller) checkProtectable(ctx context.Context, v *ft.View, pair ft.P
 	// If COLO is refused because of the QEMU version, prefer the refusal of the placement, which names the versions on both hosts.
 	wrongQEMU := refused && refusal.Code == ft.RefusedVersion && pair.Mechanism.Has(ft.LockStep)
 	if err == nil || wrongQEMU {
-		if unplaced := l.placementRefusal(ctx, v, pair, onlyHost); unplaced != nil {
+		if unplaced := l.checker.PlacementRefusal(ctx, v, pair, onlyHost); unplaced != nil {
 			return spec, unplaced
 		}
 	}
@@ -175,7 +179,7 @@ func (l *Controller) checkProtectable(ctx context.Context, v *ft.View, pair ft.P
 // beginProtection records in the ledger that a guest is to be protected. It returns the generation above which the guest's new
 // replicas are numbered. Of the request, it stores the standing rule and the hosts, which the caller has validated.
 func (l *Controller) beginProtection(ctx context.Context, v *ft.View, pair string, guest ft.Instance, settings ft.PairSettings, r wire.ProtectRequest) (int, error) {
-	entries, baseGeneration, err := leader.Protect(time.Now(), new(l.Voter.Ledger()), v, pair, guest, settings)
+	entries, baseGeneration, err := records.Protect(time.Now(), new(l.Voter.Ledger()), v, pair, guest, settings)
 	if err != nil {
 		return 0, err
 	}
@@ -185,21 +189,21 @@ func (l *Controller) beginProtection(ctx context.Context, v *ft.View, pair strin
 			entries[i].Hosts = firstHostsChange(pair, guest, r.Hosts)
 		}
 	}
-	if err = l.writeAll(ctx, entries); errors.Is(err, ledger.ErrRuleOvertaken) {
+	if err = l.WriteAll(ctx, entries); errors.Is(err, ledger.ErrRuleOvertaken) {
 		return 0, errRuleOvertaken
 	}
-	return baseGeneration, writeFault(err, "the protection begins")
+	return baseGeneration, loop.WriteFault(err, "the protection begins")
 }
 
 // endProtection records in the ledger that a pair's guest is no longer to be protected, and withdraws its requests for
 // replicas. The decision is final: this leader and any later one keep trying until the guest's host has removed the metadata.
 func (l *Controller) endProtection(ctx context.Context, v *ft.View, pair string) error {
-	entries, err := leader.Unprotect(time.Now(), new(l.Voter.Ledger()), v, pair)
+	entries, err := records.Unprotect(time.Now(), new(l.Voter.Ledger()), v, pair)
 	if err != nil {
 		return err
 	}
-	if err := l.writeAll(ctx, entries); err != nil {
-		return writeFault(err, pair+" is no longer to be protected")
+	if err := l.WriteAll(ctx, entries); err != nil {
+		return loop.WriteFault(err, pair+" is no longer to be protected")
 	}
 	_, err = l.withdrawRequests(ctx, "its protection was ended", func(name string) bool { return name == pair })
 	return err
@@ -224,20 +228,20 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		resp := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.FirstSecondary()}
 		// MechanismReplicated means "not set" here.
 		if r.Kind != ft.MechanismReplicated && r.Kind != p.Mechanism {
-			return resp, badInput("%s is %s. For another kind of protection, first run ftctl unprotect %s", name, phrase.Kind(p.Mechanism), quoted)
+			return resp, lookup.BadInput("%s is %s. For another kind of protection, first run ftctl unprotect %s", name, phrase.Kind(p.Mechanism), quoted)
 		}
 		otherLevel := r.Separation != ft.LevelUnset && r.Separation != p.Separation
 		otherLabels := len(r.SeparateBy) > 0 && !slices.Equal(r.SeparateBy, p.SeparateBy)
 		if otherLevel || otherLabels {
-			return resp, badInput("%s is already protected, and keeps its separation. To change that, run ftctl protect again", name)
+			return resp, lookup.BadInput("%s is already protected, and keeps its separation. To change that, run ftctl protect again", name)
 		}
 		if r.RequireWatchdog && !v.ProtectedPair(p.Name).Protection.RequireWatchdog {
-			return resp, badInput("%s is already protected, without --require-watchdog. To change that, run ftctl protect again", name)
+			return resp, lookup.BadInput("%s is already protected, without --require-watchdog. To change that, run ftctl protect again", name)
 		}
 		if protected := v.ProtectedPair(p.Name); protected != nil && protected.Protection.State == ft.ProtectionUnprotected {
 			resp.Secondary = nil // The ledger has marked the secondary as outdated, but the guest's host has not reported that yet.
 		}
-		resp.Images, resp.Shortfall = l.previewReplicas(ctx, v, p, r)
+		resp.Images, resp.Shortfall = l.checker.PreviewReplicas(ctx, v, p, r)
 		if resp.Secondary != nil {
 			return resp, nil
 		}
@@ -254,7 +258,7 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		}
 		return resp, err
 	}
-	return wire.Protecting{}, noPair(v, r.Guest)
+	return wire.Protecting{}, lookup.NoPair(v, r.Guest)
 }
 
 // protectionHasEnded reports whether the ledger says that a pair's protection has ended and not begun again. The last report of the
@@ -262,54 +266,6 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 func (l *Controller) protectionHasEnded(pair string) bool {
 	return new(l.Voter.Ledger()).HasEnded(pair)
 }
-
-// findUnprotected returns the guest that a request to protect refers to, and its host. That is the only running guest of that
-// name without pair metadata or, if none is running, the only one that is shut off. It returns an error if the name is unknown
-// or ambiguous.
-func findUnprotected(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, error) {
-	var runningOn ft.HostID
-	var guest ft.Guest
-	var shutOff []ft.Instance
-	var stateErr error // set if a guest of that name is neither running nor shut off
-	for _, hv := range v.Hosts {
-		for _, g := range hv.Guests {
-			if g.Name != r.Guest || r.Host != "" && hv.Host != r.Host {
-				continue
-			}
-			switch {
-			case isCopy(&g):
-				continue // This is a stale copy from an earlier protection, or a copy of another guest of the same name.
-			case g.Pair != nil:
-				return "", g, badInput("guest %s on %s is the %v of pair %s: remove the pair first (ftctl pair unset)", g.Name, hv.Host, g.Pair.Role, g.Pair.Name)
-			case g.State == ft.GuestShutOff:
-				shutOff = append(shutOff, ft.Instance{Host: hv.Host, UUID: g.UUID})
-				continue
-			case g.State != ft.GuestRunning:
-				stateErr = badInput("guest %s on %s is %v, and only a guest that is running or shut off can be protected", g.Name, hv.Host, g.State)
-				continue
-			case runningOn != "":
-				return "", g, badInput("there is a guest %s on %s and on %s. A replica has the name of its guest, so rename one", g.Name, runningOn, hv.Host)
-			}
-			runningOn, guest = hv.Host, g
-		}
-	}
-	if runningOn == "" && stateErr != nil {
-		return "", guest, stateErr
-	}
-	if runningOn == "" && len(shutOff) > 1 {
-		return "", guest, badInput("there is a guest %s on %s and on %s, and both are shut off. Start the right one, or undefine the other", r.Guest, shutOff[0].Host, shutOff[1].Host)
-	}
-	if runningOn == "" && len(shutOff) == 1 {
-		return shutOff[0].Host, *guestOn(v, shutOff[0].Host, shutOff[0].UUID), nil
-	}
-	if runningOn == "" {
-		return "", guest, noGuest(v, r.Guest, "")
-	}
-	return runningOn, guest, nil
-}
-
-// isCopy reports whether a domain has the pair metadata of a mirrored or COLO guest.
-func isCopy(g *ft.Guest) bool { return g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO() }
 
 // isReplica reports whether a domain is the secondary of a mirrored or COLO guest, and so not an independent guest.
 func isReplica(g *ft.Guest) bool {
@@ -322,10 +278,10 @@ func (l *Controller) readGuest(ctx context.Context, v *ft.View, host ft.HostID, 
 		message := fmt.Sprintf("%s cannot be protected now, because its host, %s, is dead", g.Name, host)
 		return ft.GuestSpec{}, &ft.Fault{Code: ft.FaultUnavailable, NotApplied: true, Text: message, Hint: "try again when that host is online"}
 	}
-	if refusal := unsupportedOnHost(v, host, kind); refusal != nil {
+	if refusal := preflight.UnsupportedOnHost(v, host, kind); refusal != nil {
 		return ft.GuestSpec{}, refusal
 	}
-	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	ctx, cancel := context.WithTimeout(ctx, loop.MetadataTimeout)
 	defer cancel()
 	req := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: cmp.Or(ft.PairName(g.Name), g.UUID), UUID: g.UUID, Kind: kind}
 	spec, err := l.peers.ReadGuest(ctx, host, req)

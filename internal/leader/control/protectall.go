@@ -9,6 +9,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/preflight"
 	"ftagent/internal/planner"
 )
 
@@ -36,7 +38,7 @@ func (b API) ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.Pro
 		}
 	}
 	r.Stopped = r.Stopped || r.Guest != ""
-	survey := protectSurvey{view: &v, request: r, names: newPairNames(&v), activeOn: map[string][]ft.HostID{}}
+	survey := protectSurvey{view: &v, request: r, names: lookup.NewPairNames(&v), activeOn: map[string][]ft.HostID{}}
 	for h := range v.Hosts {
 		for _, g := range v.Hosts[h].Guests {
 			if g.State.Active() && !isReplica(&g) {
@@ -50,7 +52,7 @@ func (b API) ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.Pro
 	}
 	if r.Target != "" {
 		if hosts, err = planner.Select(v.Snapshot, r.Target); err != nil {
-			return wire.ProtectAll{}, badInput("%v", err)
+			return wire.ProtectAll{}, lookup.BadInput("%v", err)
 		}
 	}
 	for _, h := range hosts {
@@ -63,7 +65,7 @@ func (b API) ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.Pro
 type protectSurvey struct {
 	view       *ft.View
 	request    wire.ProtectAllRequest
-	names      pairNames
+	names      lookup.PairNames
 	activeOn   map[string][]ft.HostID // activeOn maps the name of a guest to the hosts on which a guest of that name is active.
 	candidates []wire.Protectable
 	pairOf     []string  // pairOf[i] is the pair name of all[i].
@@ -114,7 +116,7 @@ func (x *protectSurvey) addHost(h int) {
 		if !g.State.Active() && !x.request.Stopped {
 			p.State = wire.EligibilityOff
 		}
-		pair := x.names.nameFor(g)
+		pair := x.names.NameFor(g)
 		add(p, pair)
 		if p.Why == "" && !slices.Contains(x.request.Without, g.Name) {
 			x.planned = append(x.planned, plannedPair(pair, host.Name, g, x.request))
@@ -140,7 +142,7 @@ func (x *protectSurvey) ineligibleReason(host *ft.Host, g *ft.Guest) (why, remed
 	case g.PairError != "":
 		return "its metadata is malformed: " + g.PairError, "correct or remove it with virsh edit"
 	case g.State == ft.GuestShutOff && x.request.Stopped:
-		if _, _, err := findUnprotected(x.view, wire.ProtectRequest{Guest: g.Name}); err != nil || findProtected(x.view, g.Name) != nil {
+		if _, _, err := lookup.FindUnprotected(x.view, wire.ProtectRequest{Guest: g.Name}); err != nil || lookup.FindProtected(x.view, g.Name) != nil {
 			return "another host has a guest with the same name", "rename or undefine one"
 		}
 	case g.State == ft.GuestShutOff && x.request.Kind.Has(ft.DiskReplica):
@@ -157,7 +159,7 @@ func (x *protectSurvey) ineligibleReason(host *ft.Host, g *ft.Guest) (why, remed
 
 // plannedPair returns the pair that an unprotected guest would become under a request.
 func plannedPair(name string, host ft.HostID, g ft.Guest, r wire.ProtectAllRequest) ft.Pair {
-	p := asPair(name, host, g, r.Separation, r.SeparateBy)
+	p := preflight.AsPair(name, host, g, r.Separation, r.SeparateBy)
 	p.Mechanism = r.Kind
 	p.AllowedHosts = r.AllowedHosts
 	if r.Kind.Has(ft.LockStep) {
@@ -203,18 +205,18 @@ func (x *protectSurvey) placeReplicas() (wire.ProtectAll, error) {
 	return wire.ProtectAll{Version: wire.ProtectAllVersion, Guests: append([]wire.Protectable{}, x.candidates...), Limits: x.view.Snapshot.Policy.Limits}, nil
 }
 
-// reserveHint returns a remedy that names sharedReserveSetting, if more guests would then get a replica than in slots. Otherwise
+// reserveHint returns a remedy that names SharedReserveSetting, if more guests would then get a replica than in slots. Otherwise
 // it returns an empty string.
 func (x *protectSurvey) reserveHint(slots map[string]planner.SecondaryHost) string {
 	placed := countPlaced(slots)
 	if x.view.Snapshot.Policy.Reserve != ft.ReserveEachReplica || placed == len(slots) {
 		return ""
 	}
-	shared, err := planner.SecondaryHosts(withSharedReserve(x.view.Snapshot), x.existing, x.planned)
+	shared, err := planner.SecondaryHosts(preflight.WithSharedReserve(x.view.Snapshot), x.existing, x.planned)
 	if err != nil || countPlaced(shared) <= placed {
 		return ""
 	}
-	return fmt.Sprintf("with %s, there would be capacity for %d of %s instead of %d", sharedReserveSetting, countPlaced(shared), phrase.Count(len(slots), "guest"), placed)
+	return fmt.Sprintf("with %s, there would be capacity for %d of %s instead of %d", preflight.SharedReserveSetting, countPlaced(shared), phrase.Count(len(slots), "guest"), placed)
 }
 
 // countPlaced returns the number of guests that have a host for their replica.

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader/control/lookup"
 )
 
 // briefPauseTimeout is how long Protect waits for a guest to run. The end of a protection, a snapshot or a backup pauses a
@@ -26,7 +27,7 @@ func (l *Controller) awaitSteadyView(ctx context.Context, r wire.ProtectRequest)
 		switch {
 		case !l.isTransient(v, r):
 			return 0
-		case findProtected(v, r.Guest) != nil, hasGuestThat(v, r, isStarting):
+		case lookup.FindProtected(v, r.Guest) != nil, hasGuestThat(v, r, isStarting):
 			return transitionTimeout
 		}
 		return briefPauseTimeout
@@ -73,8 +74,8 @@ func (l *Controller) awaitView(ctx context.Context, timeoutFor func(*ft.View) ti
 // isTransient reports whether the guest of a request may be about to change its state. That is the case for a protected guest
 // whose metadata are about to be restored or removed, and for an unprotected guest that is not reported as running.
 func (l *Controller) isTransient(v *ft.View, r wire.ProtectRequest) bool {
-	if protected := findProtected(v, r.Guest); protected != nil {
-		host := v.Host(l.failoverRecord(protected.Pair).Host)
+	if protected := lookup.FindProtected(v, r.Guest); protected != nil {
+		host := v.Host(l.FailoverRecord(protected.Pair).Host)
 		isLost := host != nil && host.State == ft.StateDead // Only its host can change its metadata.
 		return !isLost && (protected.LostMetadata || l.protectionHasEnded(protected.Pair))
 	}
@@ -87,7 +88,7 @@ func isStarting(g ft.Guest) bool { return g.State == ft.GuestIncoming }
 
 // hasGuestThat reports whether a condition holds for any unprotected guest that a request may refer to.
 func hasGuestThat(v *ft.View, r wire.ProtectRequest, holds func(ft.Guest) bool) bool {
-	fits := func(g ft.Guest) bool { return g.Name == r.Guest && holds(g) && !isCopy(&g) }
+	fits := func(g ft.Guest) bool { return g.Name == r.Guest && holds(g) && !lookup.IsCopy(&g) }
 	return slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
 		return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, fits)
 	})

@@ -9,14 +9,16 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/stale"
 )
 
 // This file handles an operator's requests for replicas. A request is only validated here and stored in the ledger, the
 // replicated cluster state. The leader's steps then plan and create the replicas, and retry until the request is fulfilled or
 // withdrawn. A pair is a protected guest together with its replicas, and a set is the several replicas of one guest.
 
-// WantReplicas commits an operator's request for replicas to the ledger, and returns its progress. leader.Step then creates the
+// WantReplicas commits an operator's request for replicas to the ledger, and returns its progress. decide.Step then creates the
 // replicas, under this leader or any later one.
 func (b API) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
 	l, err := b.leading()
@@ -24,7 +26,7 @@ func (b API) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.Repl
 		return nil, err
 	}
 	if len(r.Specs) == 0 {
-		return nil, badInput("replicas: no guest was specified")
+		return nil, lookup.BadInput("replicas: no guest was specified")
 	}
 	if why := pauseReason(l.Voter.Ledger(), time.Now()); why != "" {
 		return nil, &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "run ftctl resume to end the pause"}
@@ -43,7 +45,7 @@ func (b API) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.Repl
 		entry.Specs = append(entry.Specs, spec)
 	}
 	if err := l.Write(ctx, entry); err != nil {
-		return nil, writeFault(err, "the replicas will be created")
+		return nil, loop.WriteFault(err, "the replicas will be created")
 	}
 	l.log.Info().Strs("pairs", query.Pairs).Str("by", r.By).Msg("replicas requested")
 	return b.ReplicaProgress(ctx, query)
@@ -53,18 +55,18 @@ func (b API) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.Repl
 // if the ledger knows it, because a new pair has a failover record before its host reports it.
 func (l *Controller) checkSpec(v *ft.View, spec ft.ReplicaSpec) error {
 	p := ft.PairByName(v.Snapshot.Pairs, spec.Pair)
-	record := l.failoverRecord(spec.Pair)
+	record := l.FailoverRecord(spec.Pair)
 	// Count is the record's version, and 0 if there is no record.
 	hasOwnRecord := record.Revision != 0 && !record.Replicated
 	switch {
 	case spec.Count < 0 || spec.Count > ft.MaxReplicas:
-		return badInput("%d replicas of %q: a guest has 1 to %d", spec.Count, spec.Pair, ft.MaxReplicas)
+		return lookup.BadInput("%d replicas of %q: a guest has 1 to %d", spec.Count, spec.Pair, ft.MaxReplicas)
 	case (spec.Host != "" || spec.HostRequired) && v.Host(spec.Host) == nil:
-		return noHost(v, spec.Host)
+		return lookup.NoHost(v, spec.Host)
 	case p == nil && (!hasOwnRecord || l.protectionHasEnded(spec.Pair)):
-		return noPair(v, spec.Pair)
+		return lookup.NoPair(v, spec.Pair)
 	case p != nil && !p.Mechanism.IsMirroredOrCOLO():
-		return badInput("%s is a %v pair, and only a mirrored guest or a COLO pair gets a replica", p.Name, p.Mechanism)
+		return lookup.BadInput("%s is a %v pair, and only a mirrored guest or a COLO pair gets a replica", p.Name, p.Mechanism)
 	case p != nil && spec.HostRequired:
 		return checkNoUniqueCopy(v, p, spec.Host)
 	}
@@ -76,7 +78,7 @@ func checkNoUniqueCopy(v *ft.View, p *ft.Pair, host ft.HostID) error {
 	if p.Primary == nil {
 		return nil
 	}
-	if err := leader.CheckNoUniqueCopy(v, p.Primary.UUID, host); err != nil {
+	if err := stale.CheckNoUniqueCopy(v, p.Primary.UUID, host); err != nil {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot get a replica on %s: %v", p.Called(), host, err)}
 	}
 	return nil
@@ -94,7 +96,7 @@ func (l *Controller) defaultReplicas() int {
 // replica under its current protection gets protect.replicas. If the view does not show the pair yet, replicaCount waits for it
 // and updates *v.
 func (l *Controller) replicaCount(ctx context.Context, v *ft.View, spec ft.ReplicaSpec) (int, error) {
-	record := l.failoverRecord(spec.Pair)
+	record := l.FailoverRecord(spec.Pair)
 	byDefault := spec.Count == 0 && record.Replicas == 0 && l.defaultReplicas() > 1
 	if spec.Count <= 1 && !byDefault {
 		return spec.Count, nil
@@ -109,7 +111,7 @@ func (l *Controller) replicaCount(ctx context.Context, v *ft.View, spec ft.Repli
 	case protected == nil:
 		return 0, &ft.Fault{Code: ft.FaultUnavailable, Text: "the host of " + spec.Pair + " has not reported it yet", Hint: "try again", NotApplied: true}
 	case spec.Count > 1 && !p.Mechanism.Has(ft.DiskReplica):
-		return 0, badInput("%s is a %v pair, and only a mirrored guest can have several replicas", p.Name, p.Mechanism)
+		return 0, lookup.BadInput("%s is a %v pair, and only a mirrored guest can have several replicas", p.Name, p.Mechanism)
 	// The guest has had no replica since its protection began, because no newer generation (replica number) exists.
 	case spec.Count == 0 && p.Mechanism.Has(ft.DiskReplica) && protected.Protection.Generation <= max(record.LastKnown.BeganGeneration, record.LastKnown.EndedGeneration):
 		return l.cfg().Protect.Replicas, nil
@@ -147,7 +149,7 @@ func (l *Controller) withdrawRequests(ctx context.Context, why string, matches f
 	if len(pairs) == 0 {
 		return nil, nil
 	}
-	return pairs, writeFault(l.Write(ctx, e), "the request for a replica is withdrawn")
+	return pairs, loop.WriteFault(l.Write(ctx, e), "the request for a replica is withdrawn")
 }
 
 // cancelWithRequests cancels a plan. It first withdraws the requests for replicas that the plan serves, because the leader

@@ -9,7 +9,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/restores"
 )
 
 // Resize tells a guest's host to grow one of the guest's disks. In a dry run, the hosts only check that they could.
@@ -20,9 +21,9 @@ func (b API) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, er
 	}
 	v := l.View()
 	if h := v.Host(r.Host); h == nil || h.Guest(r.UUID) == nil {
-		return wire.Resized{}, badInput("%q has no guest %q", r.Host, r.Guest)
+		return wire.Resized{}, lookup.BadInput("%q has no guest %q", r.Host, r.Guest)
 	}
-	if err := leader.CheckNoRollback(&v, r.Host, r.UUID); err != nil {
+	if err := restores.CheckNoRollback(&v, r.Host, r.UUID); err != nil {
 		return wire.Resized{}, err
 	}
 	isDryRun := api.IsDryRun(ctx)

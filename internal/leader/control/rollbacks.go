@@ -12,7 +12,9 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/restores"
 )
 
 // A restore brings a guest back from a restore point on an archive (a backup server). A rollback is a restore over the existing
@@ -28,14 +30,14 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operation
 		return wire.OperationResponse{}, err
 	}
 	v := l.View()
-	if slices.ContainsFunc(l.restores(&v), func(open ft.RestoreProgress) bool { return open.Request == r.ID }) {
+	if slices.ContainsFunc(l.Restores(&v), func(open ft.RestoreProgress) bool { return open.Request == r.ID }) {
 		return wire.OperationResponse{}, nil
 	}
-	state := l.stateWithRestorePoints(l.Voter.Ledger())
-	if err := leader.CheckRestore(time.Now(), state, &v, r); err != nil {
+	state := l.StateWithRestorePoints(l.Voter.Ledger())
+	if err := restores.CheckRestore(time.Now(), state, &v, r); err != nil {
 		return wire.OperationResponse{}, err
 	}
-	if err := leader.CheckOnlyRestore(state, &v, l.reportedRestores(), r); err != nil {
+	if err := restores.CheckOnlyRestore(state, &v, l.ReportedRestores(), r); err != nil {
 		return wire.OperationResponse{}, err
 	}
 	if err := api.StopDryRun(ctx); err != nil {
@@ -57,7 +59,7 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operation
 	}
 	// Refresh the list now, so that the next status does not warn of a recovery instance that has returned from the archive.
 	if r.Do == wire.RestoreClose && r.Source.RecoveryInstance != "" {
-		l.recordRecoveryInstances(ctx, r.Source.Archive)
+		l.RecordRecoveryInstances(ctx, r.Source.Archive)
 	}
 	if r.Do == wire.RestoreFinish {
 		event := ft.Event{Kind: ft.EventOperator, Pair: r.Guest, Host: r.Host, Text: fmt.Sprintf("%s is being restored on %s from %s", r.Guest, r.Host, phrase.RestoreSource(r.Source))}
@@ -76,7 +78,7 @@ func (l *Controller) awaitClosed(ctx context.Context, r wire.RestoreRequest) {
 		if host := v.Host(r.Host); r.Do == wire.RestoreRemove && host != nil && host.Guest(r.UUID) != nil {
 			return false
 		}
-		return !slices.ContainsFunc(l.restores(v), func(open ft.RestoreProgress) bool { return open.UUID == r.UUID && open.Host == r.Host })
+		return !slices.ContainsFunc(l.Restores(v), func(open ft.RestoreProgress) bool { return open.UUID == r.UUID && open.Host == r.Host })
 	})
 }
 
@@ -86,17 +88,17 @@ func (l *Controller) makeWayFor(ctx context.Context, v *ft.View, r wire.RestoreR
 	if r.Do == wire.RestoreFinish {
 		if entry, needed := new(l.Voter.Ledger()).PassOverLeftClean(r.UUID); needed {
 			if err := l.Write(ctx, entry); err != nil {
-				return writeFault(err, "the old copies are recorded as newer than the restore point")
+				return loop.WriteFault(err, "the old copies are recorded as newer than the restore point")
 			}
 		}
-		if entry, needed := leader.RetireAbandonedCopies(l.stateWithRestorePoints(l.Voter.Ledger()), v, r); needed {
+		if entry, needed := restores.RetireAbandonedCopies(l.StateWithRestorePoints(l.Voter.Ledger()), v, r); needed {
 			if err := l.Write(ctx, entry); err != nil {
-				return writeFault(err, "the old copies are retired")
+				return loop.WriteFault(err, "the old copies are retired")
 			}
 		}
 		return l.retireCopies(ctx, v, r)
 	}
-	if removals := leader.EmptyReplicaInTheWay(new(l.Voter.Ledger()), v, r); len(removals) > 0 {
+	if removals := restores.EmptyReplicaInTheWay(new(l.Voter.Ledger()), v, r); len(removals) > 0 {
 		return l.removeCopies(ctx, removals...)
 	}
 	return nil
@@ -113,13 +115,13 @@ func (l *Controller) retireCopies(ctx context.Context, v *ft.View, r wire.Restor
 		Code: ft.FaultUnavailable, Cause: ft.CauseCatchingUp, NotApplied: true,
 		Text: fmt.Sprintf("the old copies of %s are not retired yet", r.Guest), Hint: "try again",
 	}
-	pair := newPairNames(v).nameFor(ft.Guest{Name: r.Guest, UUID: r.UUID})
+	pair := lookup.NewPairNames(v).NameFor(ft.Guest{Name: r.Guest, UUID: r.UUID})
 	for range retirementRounds {
 		switch round, err := l.writeRetirementRound(ctx, v, r, pair); {
 		case errors.Is(err, ledger.ErrSuperseded):
 			return errTryAgain
 		case err != nil:
-			return writeFault(err, "the old copies are retired")
+			return loop.WriteFault(err, "the old copies are retired")
 		case round.isLast && round.entries == 0:
 			return nil
 		case round.isLast && l.awaitPrimaryHost(ctx, r):
@@ -139,12 +141,12 @@ type retirementRound struct {
 // of them would overwrite the guest's last known state, and no round would succeed.
 func (l *Controller) writeRetirementRound(ctx context.Context, v *ft.View, r wire.RestoreRequest, pair string) (round retirementRound, err error) {
 	err = l.betweenSteps(ctx, func() error {
-		entries, done, err := leader.NextRetirement(time.Now(), l.stateWithRestorePoints(l.Voter.Ledger()), v, r, pair)
+		entries, done, err := restores.NextRetirement(time.Now(), l.StateWithRestorePoints(l.Voter.Ledger()), v, r, pair)
 		if err != nil {
 			return err
 		}
 		round = retirementRound{entries: len(entries), isLast: done}
-		return l.writeAll(ctx, entries)
+		return l.WriteAll(ctx, entries)
 	})
 	return round, err
 }
@@ -157,9 +159,9 @@ func (l *Controller) forgetOldReplicas(ctx context.Context, r wire.RestoreReques
 		return nil
 	}
 	ownership := new(l.Voter.Ledger()).Guest(r.UUID, "", nil)
-	lastKnown := l.failoverRecord(ownership.Pair).LastKnown
+	lastKnown := l.FailoverRecord(ownership.Pair).LastKnown
 	guest := ft.Instance{Domain: r.Guest, Host: r.Host, UUID: r.UUID}
-	return l.setPair(ctx, guest, new(lastKnown.Settings.Primary(ownership.Pair, lastKnown.Generation)))
+	return l.SetPair(ctx, guest, new(lastKnown.Settings.Primary(ownership.Pair, lastKnown.Generation)))
 }
 
 // awaitPrimaryHost waits briefly until the ledger has handed the guest over to the host of the restore. It reports whether that
@@ -176,26 +178,8 @@ func (l *Controller) awaitPrimaryHost(ctx context.Context, r wire.RestoreRequest
 
 // publishRestores adds the restores that are in progress to a status.
 func (l *Controller) publishRestores(s *ft.Status, v *ft.View) {
-	leader.PublishRestores(s, l.restores(v))
+	restores.PublishRestores(s, l.Restores(v))
 	if slices.ContainsFunc(s.Restores, ft.RestoreProgress.AwaitsMembers) {
-		leader.PublishInterruptedRestores(s, new(l.Voter.Ledger()))
+		restores.PublishInterruptedRestores(s, new(l.Voter.Ledger()))
 	}
-}
-
-// restores returns the restores that are in progress on hosts that are not dead.
-func (c *Core) restores(v *ft.View) []ft.RestoreProgress {
-	return slices.DeleteFunc(c.reportedRestores(), func(open ft.RestoreProgress) bool {
-		host := v.Host(open.Host)
-		return host == nil || host.State == ft.StateDead
-	})
-}
-
-// reportedRestores returns the restores in the last report of each host.
-func (c *Core) reportedRestores() (all []ft.RestoreProgress) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, received := range c.reports {
-		all = append(all, received.Report.Restores...)
-	}
-	return all
 }

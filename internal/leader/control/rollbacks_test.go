@@ -14,11 +14,14 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/backups"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/view"
 )
 
 // watchedRaft is a cluster with one voter that calls a function for each proposed entry.
 type watchedRaft struct {
-	Raft
+	loop.Raft
 	onPropose func()
 }
 
@@ -47,7 +50,8 @@ func TestNoStepRunsWhileARestoreRetiresOldCopies(t *testing.T) {
 				t.Errorf("a step could begin while entry %d is written", proposed)
 			}
 		}}
-		l.Core = NewCore(CoreOptions{Host: "host-a", Raft: raft, Now: time.Now, Wake: func() {}, Settings: func() leader.Settings { return leader.Settings{} }})
+		l.Core = loop.New(loop.Options{Host: "host-a", Raft: raft, Now: time.Now, Wake: func() {}, Settings: func() leader.Settings { return leader.Settings{} }})
+		l.Archives = backups.New(backups.Options{Cluster: l.Cluster, Core: l.Core})
 		guest := ft.Guest{Name: "web", UUID: "uuid-web", State: ft.GuestRunning}
 		view := &ft.View{Hosts: []ft.HostView{{Host: "host-b", State: ft.StateDead, Known: true, Guests: []ft.Guest{guest}}}}
 		request := wire.RestoreRequest{Do: wire.RestoreFinish, Guest: guest.Name, UUID: guest.UUID, Host: "host-a", New: true}
@@ -91,13 +95,14 @@ func TestAClosedRestoreIsNoLongerListed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const uuid = "6f0c2a54-6d5e-4b0b-9d57-0a1b2c3d4e5f"
 		l := &Controller{Cluster: &membership.Cluster{Voter: voter}, peers: acceptingHosts{}}
-		l.Core = NewCore(CoreOptions{
+		l.Core = loop.New(loop.Options{
 			Host: "host-a", Raft: majorityRaft{}, Now: time.Now, Wake: func() {},
 			Settings: func() leader.Settings { return leader.Settings{} },
-			Inputs: func() leader.Inputs {
-				return leader.Inputs{Members: []ft.Member{{Host: "host-a", State: ft.StateAlive}}, MaxAge: time.Minute}
+			Inputs: func() view.Inputs {
+				return view.Inputs{Members: []ft.Member{{Host: "host-a", State: ft.StateAlive}}, MaxAge: time.Minute}
 			},
 		})
+		l.Archives = backups.New(backups.Options{Cluster: l.Cluster, Core: l.Core})
 		l.Begin(1)
 		report := func(seq uint64, restores ...ft.RestoreProgress) {
 			availability := ft.Availability{Host: "host-a", ReportVersion: ft.ReportVersion{Epoch: 1, Seq: seq}}
@@ -113,7 +118,7 @@ func TestAClosedRestoreIsNoLongerListed(t *testing.T) {
 		if _, err := (API{l}).Restore(t.Context(), request); err != nil {
 			t.Fatal(err)
 		}
-		if open := l.restores(new(l.View())); len(open) > 0 {
+		if open := l.Restores(new(l.View())); len(open) > 0 {
 			t.Errorf("the leader still lists %+v", open)
 		}
 	})

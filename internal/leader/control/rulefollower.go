@@ -14,6 +14,9 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/rules"
+	"ftagent/internal/leader/view"
 )
 
 // checksPerRound is the maximum number of guests that are checked in one round, which runs every leader.LookEvery. Each check costs
@@ -21,7 +24,7 @@ import (
 const checksPerRound = 16
 
 // ruleFollower applies the standing rules, which protect guests automatically by their names. It executes what
-// leader.FollowRules decides while this host leads. It has to wait for hosts, so it runs separately from the leader's steps.
+// rules.Follow decides while this host leads. It has to wait for hosts, so it runs separately from the leader's steps.
 //
 // For each matching guest it submits the operation of "ftctl protect". If that has ended without a replica, it ends the protection
 // again. The ledger (the replicated cluster state) stores the stage that each guest has reached, and why a guest was refused.
@@ -56,7 +59,7 @@ func (f ruleFollower) runRound(ctx context.Context) error {
 	}
 	committed = f.Voter.Ledger() // The ledger must not be older than the results of the tasks.
 	committed.Tasks = tasks
-	work := leader.FollowRules(time.Now(), f.stateWith(committed), new(f.View()))
+	work := rules.Follow(time.Now(), f.StateWith(committed), new(f.View()))
 	var errs []error
 	if len(work.GuestChanges) > 0 {
 		errs = append(errs, f.writeRules(ctx, ledger.RuleChange{GuestChanges: work.GuestChanges}, ft.AuditInfo{}))
@@ -85,19 +88,19 @@ func (f ruleFollower) runRound(ctx context.Context) error {
 
 // selectGuestsToCheck selects the guests to check in this round. Guests that were never checked come first, so that guests that keep being
 // refused do not delay the others.
-func (f ruleFollower) selectGuestsToCheck(due []leader.RuleMatch) []leader.RuleMatch {
+func (f ruleFollower) selectGuestsToCheck(due []rules.Match) []rules.Match {
 	isDue := map[string]bool{}
 	for _, match := range due {
 		isDue[match.Guest.UUID] = true
 	}
 	maps.DeleteFunc(f.checkedAt, func(uuid string, _ time.Time) bool { return !isDue[uuid] })
-	due = slices.DeleteFunc(due, func(m leader.RuleMatch) bool { return time.Since(f.checkedAt[m.Guest.UUID]) < leader.RuleRecheckDelay })
-	slices.SortStableFunc(due, func(a, b leader.RuleMatch) int { return f.checkedAt[a.Guest.UUID].Compare(f.checkedAt[b.Guest.UUID]) })
+	due = slices.DeleteFunc(due, func(m rules.Match) bool { return time.Since(f.checkedAt[m.Guest.UUID]) < rules.RecheckDelay })
+	slices.SortStableFunc(due, func(a, b rules.Match) int { return f.checkedAt[a.Guest.UUID].Compare(f.checkedAt[b.Guest.UUID]) })
 	return due[:min(len(due), checksPerRound)]
 }
 
 // submit submits the operation that protects a guest, and returns its refusal, or nil.
-func (f ruleFollower) submit(ctx context.Context, match leader.RuleMatch) *ft.Fault {
+func (f ruleFollower) submit(ctx context.Context, match rules.Match) *ft.Fault {
 	match.Rule.Replicas = cmp.Or(match.Rule.Replicas, f.defaultReplicas())
 	return f.Operations.ProtectByRule(ctx, match.Rule, match.Guest)
 }
@@ -107,7 +110,7 @@ func (l *Controller) checkRuleApplies(v *ft.View, host ft.HostID, g ft.Guest) er
 	if stage := l.Voter.Ledger().RuleGuests[g.UUID].Stage; stage != ft.RuleWaiting && stage != ft.RuleRefused {
 		return errRuleOvertaken
 	}
-	if fault := checkMatch(v, leader.RuleMatch{Host: host, Guest: g}); fault != nil {
+	if fault := checkMatch(v, rules.Match{Host: host, Guest: g}); fault != nil {
 		fault.Code = ft.FaultRefused
 		return fault
 	}
@@ -118,9 +121,9 @@ func (l *Controller) checkRuleApplies(v *ft.View, host ft.HostID, g ft.Guest) er
 var errRuleOvertaken = &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseReplaced, Text: ledger.ErrRuleOvertaken.Error(), NotApplied: true}
 
 // pairOfMatch returns the pair that a guest would become under its rule.
-func pairOfMatch(v *ft.View, names pairNames, match leader.RuleMatch) ft.Pair {
-	pair := plannedPair(names.nameFor(match.Guest), match.Host, match.Guest.CountedAs(ft.MechanismMirror), wire.ProtectAllRequest{Kind: ft.MechanismMirror})
-	pair.Namesakes = leader.Namesakes(v, pair)
+func pairOfMatch(v *ft.View, names lookup.PairNames, match rules.Match) ft.Pair {
+	pair := plannedPair(names.NameFor(match.Guest), match.Host, match.Guest.CountedAs(ft.MechanismMirror), wire.ProtectAllRequest{Kind: ft.MechanismMirror})
+	pair.Namesakes = view.Namesakes(v, pair)
 	pair.Priority = match.Rule.Priority
 	pair.AllowedHosts = match.Rule.AllowedHosts
 	return pair
@@ -128,7 +131,7 @@ func pairOfMatch(v *ft.View, names pairNames, match leader.RuleMatch) ft.Pair {
 
 // checkMatch returns why a rule cannot protect a guest, as far as the view shows without asking any host. It returns nil if the
 // view shows no obstacle.
-func checkMatch(v *ft.View, match leader.RuleMatch) *ft.Fault {
+func checkMatch(v *ft.View, match rules.Match) *ft.Fault {
 	if host := v.Host(match.Host); host != nil && host.Unsupported {
 		return wire.Unsupported(match.Host)
 	}
@@ -150,13 +153,13 @@ func checkMatch(v *ft.View, match leader.RuleMatch) *ft.Fault {
 
 // recordRefusal stores in the ledger why a guest's operation was refused, unless the same reason is already stored. It undoes a
 // protection that the operation should have completed.
-func (f ruleFollower) recordRefusal(ctx context.Context, match leader.RuleMatch, fault *ft.Fault) error {
-	refusal := leader.RuleRefusal(match.Guest.Name, match.Host, time.Now(), fault)
+func (f ruleFollower) recordRefusal(ctx context.Context, match rules.Match, fault *ft.Fault) error {
+	refusal := rules.Refusal(match.Guest.Name, match.Host, time.Now(), fault)
 	switch {
 	case fault.Cause == ft.CauseReplaced, fault.Cause == ft.CauseInProgress: // An operator has acted first.
 		return nil
 	case match.Recorded.Stage == ft.RuleCopying:
-		return f.undoProtection(ctx, leader.RuleFailure{UUID: match.Guest.UUID, Requested: match.Recorded.Since, Refusal: refusal})
+		return f.undoProtection(ctx, rules.Failure{UUID: match.Guest.UUID, Requested: match.Recorded.Since, Refusal: refusal})
 	case refusal.Why == match.Recorded.Why:
 		return nil
 	}
@@ -165,7 +168,7 @@ func (f ruleFollower) recordRefusal(ctx context.Context, match leader.RuleMatch,
 
 // undoProtection ends the protection of a guest that did not get its first replica, and schedules another attempt. The leader's steps
 // then remove the guest's metadata. The operation cannot do this itself, because it may have been cancelled or lost.
-func (f ruleFollower) undoProtection(ctx context.Context, failure leader.RuleFailure) error {
+func (f ruleFollower) undoProtection(ctx context.Context, failure rules.Failure) error {
 	committed := f.Voter.Ledger()
 	record, _ := committed.StoredGuest(failure.UUID)
 	if committed.Request(record.Pair).At.After(failure.Requested) { // An operator has made a newer request.

@@ -6,7 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/stale"
 )
 
 // A self-test ("ftctl selftest") creates temporary guests and makes them fail. This file hides those guests from the normal
@@ -47,7 +47,7 @@ func (b API) ForgetSelftests(ctx context.Context) error {
 	}
 	v := l.View()
 	for _, record := range l.Voter.Ledger().FailoverRecords {
-		if !ft.IsSelftest(record.UUID) || !leader.Vanished(&v, record.Pair) {
+		if !ft.IsSelftest(record.UUID) || !stale.Vanished(&v, record.Pair) {
 			continue
 		}
 		// Keep the record of a guest that exists but has not got its metadata yet.

@@ -9,7 +9,9 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/rules"
 )
 
 // This file implements "ftctl rule". It validates a change to the standing rules, previews its effect, and stores it in the
@@ -32,7 +34,7 @@ func (b API) ChangeRules(ctx context.Context, r wire.RuleRequest) (wire.RuleChan
 	}
 	change := ledger.RuleChange{Set: r.Set, Remove: r.Remove, Exempt: r.Exempt, ExemptPatterns: r.ExemptPatterns}
 	if err := l.writeRules(ctx, change, ft.AuditInfo{By: r.By, Reason: r.Reason}); err != nil {
-		return resp, writeFault(err, "the rules are changed")
+		return resp, loop.WriteFault(err, "the rules are changed")
 	}
 	if r.Exempt == "" {
 		return resp, nil
@@ -61,19 +63,11 @@ func (l *Controller) previewRules(r wire.RuleRequest) (wire.RuleChanged, error) 
 		}
 		return wire.RuleChanged{Changed: true, Rule: rule}, nil
 	case [4]bool{false, false, false, true}:
-		return wire.RuleChanged{Changed: !slices.Equal(committed.ExemptPatterns, *r.ExemptPatterns)}, checkPatterns(*r.ExemptPatterns)
+		return wire.RuleChanged{Changed: !slices.Equal(committed.ExemptPatterns, *r.ExemptPatterns)}, lookup.CheckPatterns(*r.ExemptPatterns)
 	case [4]bool{false, false, true, false}:
 		return wire.RuleChanged{Changed: committed.RuleGuests[r.Exempt].Stage != ft.RuleExempt}, nil
 	}
-	return wire.RuleChanged{}, badInput("a request must set a rule, remove a rule, or exempt a guest")
-}
-
-// checkPatterns returns an error if a list of patterns for guests is not valid.
-func checkPatterns(patterns ft.GuestPatterns) error {
-	if err := patterns.Check(); err != nil {
-		return badInput("%v", err)
-	}
-	return nil
+	return wire.RuleChanged{}, lookup.BadInput("a request must set a rule, remove a rule, or exempt a guest")
 }
 
 // previewRule returns the guests that a rule would protect, each with the host of its first replica, and the matching guests
@@ -94,12 +88,12 @@ func (l *Controller) previewRule(committed ledger.Ledger, rule ft.StandingRule) 
 			return resp, err
 		}
 	}
-	survey := protectSurvey{view: &v, request: wire.ProtectAllRequest{Kind: ft.MechanismMirror}, names: newPairNames(&v)}
+	survey := protectSurvey{view: &v, request: wire.ProtectAllRequest{Kind: ft.MechanismMirror}, names: lookup.NewPairNames(&v)}
 	domains := map[ft.HostID]ft.Domain{}
 	for _, h := range v.Snapshot.Hosts {
 		domains[h.Name] = h.Domain(v.Snapshot.Policy.Separation)
 	}
-	for _, m := range leader.RuleMatches(l.stateWith(committed), &v) {
+	for _, m := range rules.Matches(l.StateWith(committed), &v) {
 		if m.Rule.Pattern != rule.Pattern {
 			continue
 		}
@@ -117,16 +111,16 @@ func (l *Controller) previewRule(committed ledger.Ledger, rule ft.StandingRule) 
 // checkRule returns an error if a rule is invalid. withRule is a copy of the ledger to which the rule has already been added.
 func checkRule(withRule *ledger.Ledger, rule ft.StandingRule) error {
 	if err := rule.Check(); err != nil {
-		return badInput("%v", err)
+		return lookup.BadInput("%v", err)
 	}
 	if len(withRule.Rules) > ft.StandingRulesMax {
-		return badInput("a cluster has at most %d rules", ft.StandingRulesMax)
+		return lookup.BadInput("a cluster has at most %d rules", ft.StandingRulesMax)
 	}
 	return nil
 }
 
 // addMatch adds a guest that a rule would protect. domain is the fault domain of the guest's host.
-func (x *protectSurvey) addMatch(m leader.RuleMatch, domain ft.Domain) {
+func (x *protectSurvey) addMatch(m rules.Match, domain ft.Domain) {
 	g := m.Guest.CountedAs(x.request.Kind)
 	pair := pairOfMatch(x.view, x.names, m)
 	guest := wire.Protectable{Guest: g.Name, Host: m.Host, Domain: domain, Kind: x.request.Kind, MemoryMiB: g.Demand.MemoryMiB, DiskGiB: g.CopyGiB}
@@ -150,7 +144,7 @@ func (l *Controller) exemptFromRules(ctx context.Context, uuid string) error {
 	if api.IsDryRun(ctx) {
 		return nil // the caller ends a dry run after its own checks
 	}
-	return writeFault(l.writeRules(ctx, ledger.RuleChange{Exempt: uuid}, ft.AuditInfo{}), "the guest is exempt from rules")
+	return loop.WriteFault(l.writeRules(ctx, ledger.RuleChange{Exempt: uuid}, ft.AuditInfo{}), "the guest is exempt from rules")
 }
 
 // endProtectionOfExempted ends a protection that a rule began just before the guest was exempted. The leader's steps then remove the

@@ -6,7 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
 )
 
 // startsUnderWay lists the guests that operators are starting, and that their hosts may not have reported as running yet. Without it,
@@ -25,7 +25,7 @@ func (l *Controller) admitStart(r wire.PowerRequest, host ft.HostID, guest ft.Gu
 	if !r.Overcommit {
 		others := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.uuids[host], r.With)))), func(uuid string) bool { return uuid == guest.UUID })
 		// The view is read under the lock, so that it shows every start that has left the list.
-		err = leader.CheckStartMemory(l.Voter.Ledger().FailoverRecords, new(l.View()), host, guest, others)
+		err = assess.CheckStartMemory(l.Voter.Ledger().FailoverRecords, new(l.View()), host, guest, others)
 	}
 	if err != nil || isDryRun {
 		return func() {}, err

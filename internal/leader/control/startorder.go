@@ -8,7 +8,9 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
 )
 
 // A guest's start order says when it starts if many guests start at once, as after the loss of a host: by its priority, and
@@ -21,7 +23,7 @@ func (l *Controller) wantedStart(v *ft.View, pair string, current ft.StartOrder,
 	if spec == (wire.StartSpec{}) {
 		return current, nil
 	}
-	return checkedStart(v, leader.StartOrders(l.Voter.Ledger().FailoverRecords), ft.StartChange{Pair: pair, Start: current}, spec)
+	return checkedStart(v, assess.StartOrders(l.Voter.Ledger().FailoverRecords), ft.StartChange{Pair: pair, Start: current}, spec)
 }
 
 // checkedStart is wantedStart for a cluster in which the other guests have the given start orders.
@@ -35,7 +37,7 @@ func checkedStart(v *ft.View, others ft.StartOrders, current ft.StartChange, spe
 	}
 	order := spec.Applied(current.Start)
 	if err := others.Check(current.Pair, order, v.Snapshot.Called); err != nil {
-		return current.Start, badInput("%v", err)
+		return current.Start, lookup.BadInput("%v", err)
 	}
 	return order, nil
 }
@@ -44,7 +46,7 @@ func checkedStart(v *ft.View, others ft.StartOrders, current ft.StartChange, spe
 // for the other protected guests that it matches now.
 func awaitedPairs(v *ft.View, pair string, guests []string) (pairs []string, _ error) {
 	for _, guest := range guests {
-		if protected := findProtected(v, guest); protected != nil {
+		if protected := lookup.FindProtected(v, guest); protected != nil {
 			pairs = append(pairs, protected.Pair)
 			continue
 		}
@@ -60,7 +62,7 @@ func awaitedPairs(v *ft.View, pair string, guests []string) (pairs []string, _ e
 			}
 		}
 		if len(pairs) == before {
-			return nil, badInput("--after %q: there is no such protected guest", guest)
+			return nil, lookup.BadInput("--after %q: there is no such protected guest", guest)
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(pairs))), nil
@@ -69,7 +71,7 @@ func awaitedPairs(v *ft.View, pair string, guests []string) (pairs []string, _ e
 // setStart writes a pair's start order to the ledger. The pair must already have a failover record.
 func (l *Controller) setStart(ctx context.Context, pair string, order ft.StartOrder) error {
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Starts: []ft.StartChange{{Pair: pair, Start: order}}}); err != nil {
-		return writeFault(err, "the start order of the guest was changed")
+		return loop.WriteFault(err, "the start order of the guest was changed")
 	}
 	return nil
 }
@@ -83,7 +85,7 @@ func (l *Controller) changeStartOrder(ctx context.Context, v *ft.View, pair stri
 			return resp, err
 		}
 	}
-	record := l.failoverRecord(pair)
+	record := l.FailoverRecord(pair)
 	// Count is the record's version, and 0 if there is no record.
 	if record.Revision == 0 {
 		return resp, noRecordYet(v, pair)

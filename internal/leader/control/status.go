@@ -4,14 +4,21 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"maps"
+	"slices"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/gossip"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/archives"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/pause"
+	"ftagent/internal/leader/plans"
+	"ftagent/internal/leader/starts"
+	"ftagent/internal/leader/status"
+	"ftagent/internal/leader/view"
 )
 
 // This file answers the requests that read the cluster's state. The answers combine the view, which is the leader's picture of
@@ -24,7 +31,7 @@ type API struct{ *Controller }
 // leading returns the controller if this host leads, and otherwise ErrNotLeading.
 func (b API) leading() (*Controller, error) {
 	if !b.Leading() {
-		return nil, ErrNotLeading
+		return nil, loop.ErrNotLeading
 	}
 	return b.Controller, nil
 }
@@ -52,51 +59,51 @@ func (b API) ReadOnlyStatus(context.Context) (ft.Status, error) {
 // status builds the cluster's status from a view and the ledger. The commands, the web UI, the notifications and the metrics
 // all use its result, so they cannot disagree.
 func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
-	state := l.stateWithRestorePoints(committed)
+	state := l.StateWithRestorePoints(committed)
 	now := time.Now()
-	v = leader.Shown(now, state, v)
-	status := leader.NewStatus(&v)
-	status.Leader = &v.Leadership.Leader
-	status.Term = v.Leadership.Term
-	status.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
-	status.Settled = v.Unsettled == ""
-	status.Unsettled = v.Unsettled
-	status.Auto = &ft.AutoStatus{Mode: l.cfg().Policy.Mode, Held: l.Newest().Auto.Held, FailbackS: state.Settings.Auto.Failback.Seconds()}
-	status.Failover = l.failoverTerms(len(v.Hosts))
-	status.DefaultReplicas = l.defaultReplicas()
-	status.DefaultKind, _ = l.kindOrDefault(ft.MechanismReplicated) // The setting was validated when the configuration was loaded.
-	status.Alarms = append(status.Alarms, v.Alarms...)
-	for i := range status.Hosts {
-		if hv := v.Host(status.Hosts[i].Name); hv != nil {
-			status.Hosts[i].Detail = hv.Detail
-			status.Hosts[i].ShutsDown = hv.RecentShutdown
-			status.Hosts[i].HostFacts = hv.HostFacts
-			status.Hosts[i].CountDiskReserve(hv.Guests)
+	v = status.Shown(now, state, v)
+	s := status.New(&v)
+	s.Leader = &v.Leadership.Leader
+	s.Term = v.Leadership.Term
+	s.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
+	s.Settled = v.Unsettled == ""
+	s.Unsettled = v.Unsettled
+	s.Auto = &ft.AutoStatus{Mode: l.cfg().Policy.Mode, Held: l.Newest().Auto.Held, FailbackS: state.Settings.Auto.Failback.Seconds()}
+	s.Failover = l.failoverTerms(len(v.Hosts))
+	s.DefaultReplicas = l.defaultReplicas()
+	s.DefaultKind, _ = l.kindOrDefault(ft.MechanismReplicated) // The setting was validated when the configuration was loaded.
+	s.Alarms = append(s.Alarms, v.Alarms...)
+	for i := range s.Hosts {
+		if hv := v.Host(s.Hosts[i].Name); hv != nil {
+			s.Hosts[i].Detail = hv.Detail
+			s.Hosts[i].ShutsDown = hv.RecentShutdown
+			s.Hosts[i].HostFacts = hv.HostFacts
+			s.Hosts[i].CountDiskReserve(hv.Guests)
 		}
-		if after := state.Settings.StartsAfter(&v, status.Hosts[i].Name); after > state.Settings.Failover.PromoteAfter {
-			status.Hosts[i].StartsAfterS = after.Seconds()
+		if after := state.Settings.StartsAfter(&v, s.Hosts[i].Name); after > state.Settings.Failover.PromoteAfter {
+			s.Hosts[i].StartsAfterS = after.Seconds()
 		}
 	}
-	status.CanFinishUpgrade = l.canFinishUpgrade(committed)
-	status.Rules = committed.Rules
-	status.CountOthers(&v)
-	status.Brake = state.Braking(now)
-	status.Alarms = append(status.Alarms, failoverAlarms(state, &v.Snapshot)...)
-	status.Alarms = append(status.Alarms, leader.UnsupportedAlarms(&v)...)
-	status.Alarms = append(status.Alarms, leader.PauseAlarms(now, state, &v)...)
-	status.Alarms = append(status.Alarms, l.incompleteVoterAlarms(committed)...)
-	status.Alarms = append(status.Alarms, l.damagedVoterAlarms()...)
-	status.Alarms = append(status.Alarms, orphanedMoveAlarms(committed.Run, &v)...)
+	s.CanFinishUpgrade = l.canFinishUpgrade(committed)
+	s.Rules = committed.Rules
+	s.CountOthers(&v)
+	s.Brake = state.Braking(now)
+	s.Alarms = append(s.Alarms, status.FailoverAlarms(state, &v.Snapshot)...)
+	s.Alarms = append(s.Alarms, status.UnsupportedAlarms(&v)...)
+	s.Alarms = append(s.Alarms, pause.Alarms(now, state, &v)...)
+	s.Alarms = append(s.Alarms, l.aligner.IncompleteVoterAlarms(committed)...)
+	s.Alarms = append(s.Alarms, l.aligner.DamagedVoterAlarms()...)
+	s.Alarms = append(s.Alarms, orphanedMoveAlarms(committed.Run, &v)...)
 	if run := committed.Run; run != nil {
 		sum := run.Summary()
-		status.Run = &sum
+		s.Run = &sum
 	}
-	status.Controls = activeControls(committed.Controls, now)
-	leader.Publish(&status, now, state, &v)
-	leader.PublishStarts(&status, now, state, &v)
-	l.publishArchiveReports(&status, &v, committed.ArchiveReports)
-	status.GuestCount.Warn = l.cfg().Protect.WarnUnprotected
-	return status
+	s.Controls = activeControls(committed.Controls, now)
+	status.Publish(&s, now, state, &v)
+	starts.Publish(&s, now, state, &v)
+	l.publishArchiveReports(&s, &v, committed.ArchiveReports)
+	s.GuestCount.Warn = l.cfg().Protect.WarnUnprotected
+	return s
 }
 
 // failoverTerms returns the settings and delays by which this leader fails over when a host is lost in a cluster of n hosts.
@@ -104,7 +111,7 @@ func (l *Controller) failoverTerms(n int) *ft.FailoverTerms {
 	f := l.cfg().Failover
 	return &ft.FailoverTerms{
 		Mode: f.Mode, LostAfterS: gossip.LostAfter(n, f.Tolerance()).Seconds(), PromoteAfterS: f.PromoteAfter.Seconds(), Voters: l.VoterHosts(),
-		Fence: f.Mode == "auto" && l.autoFenceCheck() != nil, RequireWatchdog: f.RequireWatchdog,
+		Fence: f.Mode == "auto" && l.AutoFenceCheck() != nil, RequireWatchdog: f.RequireWatchdog,
 	}
 }
 
@@ -114,7 +121,7 @@ func (b API) Snapshot(context.Context) (ft.Snapshot, error) {
 	if err != nil {
 		return ft.Snapshot{}, err
 	}
-	v := leader.Shown(time.Now(), l.stateWith(l.Voter.Ledger()), l.View())
+	v := status.Shown(time.Now(), l.StateWith(l.Voter.Ledger()), l.View())
 	return v.WithoutSelftests().Snapshot.Shown(), nil
 }
 
@@ -138,11 +145,11 @@ func (b API) Run(_ context.Context, id string) (wire.RunView, error) {
 // runView returns a run together with the progress of its orders, as the hosts that execute them have reported it.
 func (l *Controller) runView(run *ft.Run) wire.RunView {
 	progress := wire.RunView{Run: *run, Orders: []ft.OrderStatus{}}
-	v := leader.BuildHosts(l.Inputs())
-	progress.Held = l.holdReason(&v)
-	if leader.MayFollow(run, l.settings(), time.Now()) { // Only then are the guests needed.
+	v := view.BuildHosts(l.Inputs())
+	progress.Held = l.HoldReason(&v)
+	if plans.MayFollow(run, l.settings(), time.Now()) { // Only then are the guests needed.
 		whole, _ := l.SharedView()
-		progress.RepairedUntil = leader.RepairedUntil(run, l.settings(), whole.Snapshot, time.Now())
+		progress.RepairedUntil = plans.RepairedUntil(run, l.settings(), whole.Snapshot, time.Now())
 	}
 	for i, m := range run.Plan.Moves {
 		if hv := v.Host(run.ExecutingHost(m)); hv != nil && run.Moves[i].Attempt > 0 {
@@ -184,51 +191,22 @@ func (b API) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) (wire.
 	if err != nil {
 		return wire.ReportAnswer{}, err
 	}
-	l.recordCertificate(ctx, peer)
+	l.certificates.Record(ctx, peer)
 	return wire.ReportAnswer{Settings: new(l.live.State())}, l.AcceptReport(r)
 }
 
-// failoverAlarms returns the alarms about failovers: those that are waiting or failing, those that need an operator's decision,
-// and split brains.
-func failoverAlarms(state leader.State, s *ft.Snapshot) []ft.Alarm {
-	var out []ft.Alarm
-	for _, record := range state.Ledger.FailoverRecords {
-		f := record.Failover
-		if why := state.Attempt(record).WaitReason; why != "" {
-			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.To, Pair: record.Pair, Text: why})
-		} else if why := state.Trouble(record); why != "" {
-			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: record.Pair, Text: fmt.Sprintf("%s fails to start on %s: %s; fix the cause on that host, and the leader will start it", s.Called(record.Pair), f.To, why)})
-		}
+// publishArchiveReports adds the archives, the restores and the results of scheduled test boots to a status.
+func (l *Controller) publishArchiveReports(s *ft.Status, v *ft.View, reports ledger.ArchiveReports) {
+	if l.cfg().Verify.BootEvery > 0 {
+		archives.PublishTestBoots(s, reports.TestBoots)
 	}
-	// An offer is a failover that the leader does not start automatically, but proposes to the operator.
-	for _, offer := range state.Offers {
-		f := offer.Failover
-		guest := s.Called(f.Pair)
-		message := fmt.Sprintf("%s is down, because %s is lost", guest, f.From)
-		if offer.Ended {
-			message = fmt.Sprintf("%s has stopped on %s", guest, f.From)
-		}
-		if offer.StartFailure != nil {
-			message = fmt.Sprintf("%s is down, because %s", guest, offer.StartFailure.Text(f.From))
-		}
-		command := "ftctl failover " + text.Shell(guest)
-		// ForceReason is the risk that the operator must accept with --force.
-		if offer.ForceReason != "" {
-			message += "; " + offer.ForceReason
-			command += " --force"
-		}
-		if offer.CheckAdvice != "" {
-			message += ". " + offer.CheckAdvice
-		}
-		if offer.LosslessAdvice != "" {
-			message += "; " + offer.LosslessAdvice
-		}
-		message += fmt.Sprintf(". To start it on %s: %s", f.To, command)
-		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: f.Pair, Text: message})
+	l.publishRestores(s, v)
+	var all []ft.Archive
+	for _, name := range slices.Sorted(maps.Keys(reports.Archives)) {
+		record := l.NewestRecord(*reports.Archives[name])
+		archives.PublishArchive(s, v, time.Now(), record)
+		all = append(all, record)
 	}
-	out = append(out, state.Alarms...)
-	for _, waiting := range state.Waiting {
-		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: waiting.Host, Text: waiting.Text})
-	}
-	return out
+	archives.PublishNoPoints(s, v, all)
+	archives.PublishRemovedArchives(s, reports.Removed)
 }

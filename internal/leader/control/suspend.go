@@ -8,11 +8,13 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/switchover"
 )
 
 // Suspend suspends the mirroring of a guest for r.ForS seconds at an operator's request, or extends a suspension. If r.ForS is
-// 0, it ends the suspension. Once a suspension is over, leader.Step gives the guest a replica again.
+// 0, it ends the suspension. Once a suspension is over, decide.Step gives the guest a replica again.
 func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error) {
 	suspension := ft.Suspension{By: r.By}
 	l, err := b.leading()
@@ -20,26 +22,26 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 		return suspension, err
 	}
 	if r.ForS < 0 || r.ForS > int64(ft.SuspensionMax/time.Second) {
-		return suspension, badInput("suspend the mirroring for %d s: want at most %v", r.ForS, ft.SuspensionMax)
+		return suspension, lookup.BadInput("suspend the mirroring for %d s: want at most %v", r.ForS, ft.SuspensionMax)
 	}
 	v := l.View()
 	pair := ft.PairByName(v.Snapshot.Pairs, r.Pair)
 	switch {
 	case pair == nil:
-		return suspension, noPair(&v, r.Pair)
+		return suspension, lookup.NoPair(&v, r.Pair)
 	case !pair.Mechanism.Has(ft.Suspendable):
-		return suspension, badInput("%s is a %v pair, not a mirrored guest", r.Pair, pair.Mechanism)
+		return suspension, lookup.BadInput("%s is a %v pair, not a mirrored guest", r.Pair, pair.Mechanism)
 	}
 	primary := pair.Primary
 	if primary == nil {
-		primary = leader.OffAt(time.Now(), l.stateWith(l.Voter.Ledger()), &v, r.Pair)
+		primary = assess.OffAt(time.Now(), l.StateWith(l.Voter.Ledger()), &v, r.Pair)
 	}
 	if primary == nil || isOffline(&v, primary.Host) {
 		return suspension, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s is down, or its host is not responding", r.Pair), Hint: "see ftctl status", NotApplied: true}
 	}
 	if r.ForS > 0 {
 		suspension.Until = time.Now().Add(time.Duration(r.ForS) * time.Second).Truncate(time.Second)
-		if err := leader.CheckNotMoving(b.Voter.Ledger().Run, r.Pair); err != nil {
+		if err := switchover.CheckNotMoving(b.Voter.Ledger().Run, r.Pair); err != nil {
 			return suspension, &ft.Refusal{Code: ft.RefusedBusy, Detail: fmt.Sprintf("the replica of %s is being created or moved: %v", r.Pair, err)}
 		}
 	}

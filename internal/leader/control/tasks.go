@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader/control/loop"
 )
 
 // This file gives package operation access to the ledger, the replicated cluster state.
@@ -15,7 +16,7 @@ import (
 // Tasks returns the stored tasks, oldest first. The caller must not modify them.
 func (l *Controller) Tasks() ([]ledger.Task, error) {
 	if !l.Leading() {
-		return nil, ErrNotLeading
+		return nil, loop.ErrNotLeading
 	}
 	return l.Voter.Ledger().Tasks, nil
 }
@@ -28,7 +29,7 @@ func (l *Controller) IsProtected(uuid string) bool {
 
 // StoreTasks adds or updates tasks in one entry.
 func (l *Controller) StoreTasks(ctx context.Context, tasks ...ledger.Task) error {
-	return writeFault(l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Tasks: tasks}), "the request was accepted")
+	return loop.WriteFault(l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Tasks: tasks}), "the request was accepted")
 }
 
 // StopWork cancels the failbacks, the switchovers and the requests for replicas of some guests. It cancels the running plan too,
@@ -72,7 +73,7 @@ func worksOnlyFor(run *ft.Run, isMeant func(name string) bool) (hasWork bool) {
 // StatusOf returns the status of the guests that an operation claims. The caller must not modify it.
 func (l *Controller) StatusOf(_ context.Context, claims ledger.Claims) (ft.Status, error) {
 	if !l.Leading() {
-		return ft.Status{}, ErrNotLeading
+		return ft.Status{}, loop.ErrNotLeading
 	}
 	return l.PartialStatus(claims), nil
 }

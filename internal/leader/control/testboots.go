@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/archives"
 	"ftagent/internal/monitor/bootlog"
 )
 
@@ -41,7 +42,7 @@ func (l *Controller) scheduleBoots(ctx context.Context) error {
 			continue
 		}
 		v := l.View()
-		for _, due := range leader.BootsDue(time.Now(), schedule, &v, committed.ArchiveReports.TestBoots) {
+		for _, due := range archives.BootsDue(time.Now(), schedule, &v, committed.ArchiveReports.TestBoots) {
 			err := l.bootAndRecord(ctx, due)
 			if err == nil {
 				break
@@ -55,7 +56,7 @@ func (l *Controller) scheduleBoots(ctx context.Context) error {
 // bootAndRecord runs one test boot, saves its log on this host, and commits its outcome to the ledger. The same entry drops the
 // outcomes of guests that are no longer protected. It returns an error if the test says nothing about the replica, or its
 // outcome is not committed. A refusal for lack of capacity counts as a failed boot.
-func (l *Controller) bootAndRecord(ctx context.Context, due leader.DueBoot) error {
+func (l *Controller) bootAndRecord(ctx context.Context, due archives.DueBoot) error {
 	began := time.Now()
 	result, err := l.runTestBoot(ctx, due)
 	if refusal, ok := errors.AsType[*ft.Refusal](err); ok && refusal.Code == ft.RefusedCapacity {
@@ -83,7 +84,7 @@ func (l *Controller) bootAndRecord(ctx context.Context, due leader.DueBoot) erro
 }
 
 // runTestBoot starts a test boot, and polls its host until the test has ended.
-func (l *Controller) runTestBoot(ctx context.Context, due leader.DueBoot) (wire.TestBoot, error) {
+func (l *Controller) runTestBoot(ctx context.Context, due archives.DueBoot) (wire.TestBoot, error) {
 	wait := l.cfg().Verify.BootWait
 	ctx, cancel := context.WithTimeout(ctx, wait+bootGrace)
 	defer cancel()

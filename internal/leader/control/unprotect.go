@@ -12,10 +12,16 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/records"
+	"ftagent/internal/leader/reported"
+	"ftagent/internal/leader/restores"
+	"ftagent/internal/leader/stale"
 	"ftagent/internal/planner"
 )
 
-// Ending a guest's protection is a single decision in the ledger (the replicated cluster state), which leader.Step then
+// Ending a guest's protection is a single decision in the ledger (the replicated cluster state), which decide.Step then
 // executes under any leader: the pair metadata are removed from the guest's libvirt domain, and its replicas are deleted. The
 // request makes the first attempt itself, so that it can tell the operator how far the hosts have got. A pair is a protected
 // guest together with its replicas.
@@ -41,7 +47,7 @@ func (b API) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unpro
 	resp.Run = unprotectAsRun(&v, r)
 	resp.Orders = []ft.OrderStatus{}
 	if api.IsDryRun(ctx) {
-		_, err := leader.Unprotect(time.Now(), new(l.Voter.Ledger()), &v, r.Pair)
+		_, err := records.Unprotect(time.Now(), new(l.Voter.Ledger()), &v, r.Pair)
 		return resp, err
 	}
 	if r.UUID == "" {
@@ -64,7 +70,7 @@ func (b API) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unpro
 	return resp, nil
 }
 
-// checkUnprotect returns an error if the view shows that a pair's protection cannot be ended. leader.Unprotect makes further
+// checkUnprotect returns an error if the view shows that a pair's protection cannot be ended. records.Unprotect makes further
 // checks on the guest's ownership record.
 func (l *Controller) checkUnprotect(v *ft.View, name string) error {
 	if err := checkNotLastCopy(v, name); err != nil {
@@ -74,9 +80,9 @@ func (l *Controller) checkUnprotect(v *ft.View, name string) error {
 	case p == nil && l.protectionHasEnded(name): // Another operator has just ended it.
 		return nil
 	case p == nil:
-		return noPair(v, name)
+		return lookup.NoPair(v, name)
 	case !p.Mechanism.IsMirroredOrCOLO():
-		return badInput("%s is a %v pair, and only a mirrored guest or a COLO pair can be unprotected; ftctl pair unset %[1]s removes the metadata of its guests", name, p.Mechanism)
+		return lookup.BadInput("%s is a %v pair, and only a mirrored guest or a COLO pair can be unprotected; ftctl pair unset %[1]s removes the metadata of its guests", name, p.Mechanism)
 	case p.Conflict != "":
 		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%s is in conflict, because %s", name, p.Conflict), Hint: "see ftctl status " + text.Shell(name)}
 	}
@@ -85,8 +91,8 @@ func (l *Controller) checkUnprotect(v *ft.View, name string) error {
 
 // checkNoRollback returns an error if a rollback of a pair's guest is in progress.
 func (l *Controller) checkNoRollback(v *ft.View, pair string) error {
-	record := l.failoverRecord(pair)
-	return leader.CheckNoRollback(v, record.Host, record.UUID)
+	record := l.FailoverRecord(pair)
+	return restores.CheckNoRollback(v, record.Host, record.UUID)
 }
 
 // describeUnprotected returns the part of the response that identifies the guest and its primary host.
@@ -96,9 +102,9 @@ func (l *Controller) describeUnprotected(v *ft.View, r wire.UnprotectRequest) wi
 		resp.UUID = protected.UUID
 	}
 	if resp.UUID == "" {
-		resp.UUID = l.failoverRecord(r.Pair).UUID
+		resp.UUID = l.FailoverRecord(r.Pair).UUID
 	}
-	resp.Host = leader.OwnershipOf(new(l.Voter.Ledger()), v, resp.UUID, r.Pair).PrimaryHost
+	resp.Host = reported.OwnershipOf(new(l.Voter.Ledger()), v, resp.UUID, r.Pair).PrimaryHost
 	resp.HostAway = resp.Host != "" && isOffline(v, resp.Host)
 	return resp
 }
@@ -115,22 +121,22 @@ func isOffline(v *ft.View, at ft.HostID) bool {
 func (l *Controller) finishUnprotect(ctx context.Context, target wire.Unprotected) error {
 	v := l.View()
 	committed := l.Voter.Ledger()
-	record := leader.OwnershipOf(&committed, &v, target.UUID, target.Pair)
+	record := reported.OwnershipOf(&committed, &v, target.UUID, target.Pair)
 	if record.Spec.Protected || isOffline(&v, record.PrimaryHost) { // An operator may have protected the guest again in the meantime.
 		return nil
 	}
 	if !v.Host(record.PrimaryHost).Known {
 		return errors.New("it has not reported its guests yet")
 	}
-	guest := guestOn(&v, record.PrimaryHost, target.UUID)
+	guest := lookup.GuestOn(&v, record.PrimaryHost, target.UUID)
 	if guest == nil || guest.IsReplica() {
 		return nil
 	}
 	primary := ft.Instance{Domain: guest.Name, Host: record.PrimaryHost}
-	if err := l.setPair(ctx, primary, nil); err != nil {
+	if err := l.SetPair(ctx, primary, nil); err != nil {
 		return err
 	}
-	removals := slices.DeleteFunc(leader.Removals(&committed, &v, target.UUID), func(h leader.InstanceRequest) bool { return isOffline(&v, h.At) })
+	removals := slices.DeleteFunc(stale.Removals(&committed, &v, target.UUID), func(h leader.InstanceRequest) bool { return isOffline(&v, h.At) })
 	if err := l.removeCopies(ctx, removals...); err != nil {
 		l.log.Warn().Err(err).Str("pair", target.Pair).Msg("a replica was not removed: trying again later")
 	}
@@ -144,7 +150,7 @@ func (l *Controller) unsetProtected(ctx context.Context, v *ft.View, pair string
 		return err
 	}
 	target := l.describeUnprotected(v, wire.UnprotectRequest{Pair: pair})
-	if l.failoverRecord(pair).LastKnown.Protected() { // Otherwise "ftctl protect" is undoing a pair that got no replica, and the rules may still protect the guest.
+	if l.FailoverRecord(pair).LastKnown.Protected() { // Otherwise "ftctl protect" is undoing a pair that got no replica, and the rules may still protect the guest.
 		if err := l.exemptFromRules(ctx, target.UUID); err != nil {
 			return err
 		}
@@ -185,6 +191,6 @@ func (l *Controller) isOffOnPrimaryHost(v *ft.View, pair string) bool {
 	if ft.PairByName(v.Snapshot.Pairs, pair) == nil {
 		return false
 	}
-	_, g, err := leader.PrimaryHost(time.Now(), l.stateWith(l.Voter.Ledger()), v, pair, wire.PowerStart)
+	_, g, err := assess.PrimaryHost(time.Now(), l.StateWith(l.Voter.Ledger()), v, pair, wire.PowerStart)
 	return err == nil && !g.State.Active() && g.Stop().Intentional()
 }

@@ -12,7 +12,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/voters"
 )
 
 // After the agents have been upgraded, the ledger (the cluster state that the Raft voters replicate) keeps its old format
@@ -42,8 +43,8 @@ func (b API) FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.Ope
 	if err := api.StopDryRun(ctx); err != nil {
 		return wire.OperationResponse{}, err
 	}
-	if err := l.shareLedger(ctx, term, ft.LedgerNewest, ft.AuditInfo{By: r.By, Reason: text.Line(r.Reason)}); err != nil {
-		return wire.OperationResponse{}, writeFault(err, "the upgrade is finished")
+	if err := l.aligner.ShareLedger(ctx, term, ft.LedgerNewest, ft.AuditInfo{By: r.By, Reason: text.Line(r.Reason)}); err != nil {
+		return wire.OperationResponse{}, loop.WriteFault(err, "the upgrade is finished")
 	}
 	finished.Changed = true
 	return finished, nil
@@ -51,26 +52,24 @@ func (b API) FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.Ope
 
 // checkUpgraded is MayFinishUpgrade for this leader. It also returns an error while a live host has not reported its version.
 func (l *Controller) checkUpgraded(version int) error {
-	voters := l.changer.voterSet()
-	l.mu.Lock()
-	alive := slices.Sorted(maps.Keys(l.members.alive))
-	l.mu.Unlock()
-	return cmp.Or(l.checkReported(voters, slices.Concat(voters.Want, alive)...), MayFinishUpgrade(voters, version))
+	voters := l.changer.Set()
+	alive := l.LiveHosts()
+	return cmp.Or(l.changer.CheckReported(voters, slices.Concat(voters.Want, alive)...), MayFinishUpgrade(voters, version))
 }
 
 // MayFinishUpgrade returns nil if a leader may raise its ledger from the given version to the newest one. Every host that has a
 // copy of the ledger, or is about to get one, must be online. Every host that is online must run an agent that can read the newest
 // version, so that it can forward the requests that need it. No host may have a newer ledger than the leader.
-func MayFinishUpgrade(voters leader.VoterSet, version int) error {
-	withLedger := slices.Clone(voters.Want)
-	for _, server := range voters.Servers {
+func MayFinishUpgrade(set voters.Set, version int) error {
+	withLedger := slices.Clone(set.Want)
+	for _, server := range set.Servers {
 		withLedger = append(withLedger, server.Host)
 	}
-	hosts := slices.AppendSeq(slices.Clone(withLedger), maps.Keys(voters.Hosts))
+	hosts := slices.AppendSeq(slices.Clone(withLedger), maps.Keys(set.Hosts))
 	slices.Sort(hosts)
 	var unable, absent, ahead []ft.HostID
 	for _, host := range slices.Compact(hosts) {
-		switch reported, up := voters.Hosts[host]; {
+		switch reported, up := set.Hosts[host]; {
 		case !up:
 			absent = append(absent, host)
 		case reported.Applies < ft.LedgerNewest:
@@ -108,7 +107,3 @@ func MayFinishUpgrade(voters leader.VoterSet, version int) error {
 func (l *Controller) canFinishUpgrade(own ledger.Ledger) bool {
 	return own.Version < ft.LedgerNewest && l.checkUpgraded(own.Version) == nil
 }
-
-// isNewCluster reports whether the cluster has never run another version, so that there is nothing to roll back to. A ledger that
-// replaces a lost one is new too, but in that case this host already knows a cluster ID.
-func (l *Controller) isNewCluster(own ledger.Ledger) bool { return own.IsNew() && l.ID() == "" }

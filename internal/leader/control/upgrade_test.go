@@ -5,10 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/voters"
 )
 
 func TestWhenAnUpgradeMayBeFinished(t *testing.T) {
@@ -28,40 +26,9 @@ func TestWhenAnUpgradeMayBeFinished(t *testing.T) {
 		{"a voter is down", reports{"stays": upgraded, "goes": upgraded}, "not known: comes"},
 		{"the leader's ledger is incomplete", reports{"stays": upgraded, "comes": upgraded, "goes": ahead}, "goes has a more complete cluster state"},
 	} {
-		voters := leader.VoterSet{Want: []ft.HostID{"comes", "stays"}, Servers: []ft.RaftServer{{Host: "stays", Votes: true}, {Host: "goes"}}, Hosts: tt.hosts}
-		if got := fmt.Sprint(MayFinishUpgrade(voters, version)); !strings.Contains(got, tt.want) {
+		set := voters.Set{Want: []ft.HostID{"comes", "stays"}, Servers: []ft.RaftServer{{Host: "stays", Votes: true}, {Host: "goes"}}, Hosts: tt.hosts}
+		if got := fmt.Sprint(MayFinishUpgrade(set, version)); !strings.Contains(got, tt.want) {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
-		}
-	}
-}
-
-func TestHowTheVotersLedgersCompare(t *testing.T) {
-	const version = ft.LedgerNewest
-	tests := []struct {
-		name  string
-		voter ft.LedgerOf
-		want  Ledgers
-	}{
-		{name: "alike", voter: ft.LedgerOf{Applies: version, Has: version}},
-		{name: "incomplete", voter: ft.LedgerOf{Applies: version, Has: version - 1}, want: Ledgers{Behind: true}},
-		{name: "rolled back, so that aligning would not help", voter: ft.LedgerOf{Applies: version - 1, Has: version - 1}, want: Ledgers{Unable: []ft.HostID{"host-b"}}},
-		{name: "more complete", voter: ft.LedgerOf{Applies: version + 1, Has: version + 1}, want: Ledgers{Ahead: "host-b"}},
-	}
-	for _, tt := range tests {
-		var got Ledgers
-		got.compare("host-b", tt.voter, version)
-		if diff := cmp.Diff(tt.want, got); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", tt.name, diff)
-		}
-	}
-}
-
-func TestTheLongestRecordOfTheGuestsWins(t *testing.T) {
-	for began, want := range map[int64]Ledgers{0: {}, 99: {Ahead: "host-b"}, 100: {}, 101: {Behind: true}} {
-		var got Ledgers
-		got.compareRecord("host-b", began, 100)
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("from %d (-want +got):\n%s", began, diff)
 		}
 	}
 }

@@ -6,11 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"ftagent/internal/base/clock"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/verify"
 )
 
 // This file passes two checks of a replica on to the hosts. A verification compares the replica with the guest's disks, and
@@ -54,9 +55,9 @@ func (b API) Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification,
 	defer recent.mu.Unlock()
 	v := l.View()
 	if ft.PairByName(v.Snapshot.Pairs, r.Pair) == nil {
-		return ft.Verification{}, noPair(&v, r.Pair)
+		return ft.Verification{}, lookup.NoPair(&v, r.Pair)
 	}
-	action, refusal := leader.VerifyNow(time.Now(), &v, r, func(pair string) bool { return recent.isUnreported(&v, pair) })
+	action, refusal := verify.Now(time.Now(), &v, r, func(pair string) bool { return recent.isUnreported(&v, pair) })
 	if refusal != nil {
 		return ft.Verification{}, refusal
 	}
@@ -90,15 +91,6 @@ func forbiddenAsTemporary(err error) error {
 	return err
 }
 
-// verify starts a scheduled verification. The host's report shows its progress.
-func (c *Core) verify(ctx context.Context, a leader.VerifyAction) {
-	ctx, cancel := clock.WithTimeout(ctx, leader.OrderTimeout)
-	defer cancel()
-	if _, err := c.o.Verify(ctx, a.At, a.Order); err != nil {
-		c.log.Warn().Err(err).Str("pair", a.Order.Pair).Str("host", string(a.At)).Msg("verification not accepted")
-	}
-}
-
 // StartTestBoot tells the host of a mirrored guest's replica to start a test boot, or to end it.
 func (b API) StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.TestBoot, error) {
 	l, err := b.leading()
@@ -106,13 +98,13 @@ func (b API) StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.Te
 		return wire.TestBoot{}, err
 	}
 	if r.WaitS < 0 || r.WaitS > int64(wire.TestBootMax/time.Second) {
-		return wire.TestBoot{}, badInput("wait %d s for a test boot: want at most %v", r.WaitS, wire.TestBootMax)
+		return wire.TestBoot{}, lookup.BadInput("wait %d s for a test boot: want at most %v", r.WaitS, wire.TestBootMax)
 	}
 	v := l.View()
 	if ft.PairByName(v.Snapshot.Pairs, r.Pair) == nil {
-		return wire.TestBoot{}, noPair(&v, r.Pair)
+		return wire.TestBoot{}, lookup.NoPair(&v, r.Pair)
 	}
-	at, ref, refusal := leader.Bootable(&v, r.Pair, r.Replica)
+	at, ref, refusal := verify.Bootable(&v, r.Pair, r.Replica)
 	if refusal != nil {
 		return wire.TestBoot{}, refusal
 	}

@@ -9,11 +9,14 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/control/lookup"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/control/voting"
+	"ftagent/internal/leader/voters"
 )
 
 // This file implements "ftctl voters". The voters are the hosts that replicate the ledger (the cluster state) with Raft. A
-// request only changes the list of wanted voters (VoterSet.Want) in the ledger. voterChanger then adapts Raft's actual
+// request only changes the list of wanted voters (VoterSet.Want) in the ledger. Changer then adapts Raft's actual
 // configuration (VoterSet.Servers) to it.
 
 // Voters lists the voters, and describes any change that is under way.
@@ -27,12 +30,12 @@ func (b API) Voters(context.Context) (wire.Voters, error) {
 
 // voterList returns the state of every host that votes or is wanted as a voter.
 func (l *Controller) voterList() wire.Voters {
-	voters := l.changer.voterSet()
+	set := l.changer.Set()
 	v := l.View()
 	resp := wire.Voters{Version: 1, Leader: l.Host, Term: v.Leadership.Term, Auto: l.Voter.Ledger().AutoVoters, Voters: []wire.Voter{}}
-	hosts := slices.Clone(voters.Want)
+	hosts := slices.Clone(set.Want)
 	votes := 0
-	for _, server := range voters.Servers {
+	for _, server := range set.Servers {
 		hosts = append(hosts, server.Host)
 		if server.Votes {
 			votes++
@@ -41,13 +44,13 @@ func (l *Controller) voterList() wire.Voters {
 	resp.Needed = ft.Majority(votes)
 	slices.Sort(hosts)
 	for _, h := range slices.Compact(hosts) {
-		voter := wire.Voter{Host: h, State: ft.StateDead, Leads: h == l.Host, Wanted: slices.Contains(voters.Want, h)}
+		voter := wire.Voter{Host: h, State: ft.StateDead, Leads: h == l.Host, Wanted: slices.Contains(set.Want, h)}
 		if m, ok := l.Member(h); ok {
 			voter.State = m.State
 			voter.Domain = m.Labels.Domain(h, l.cfg().Policy.Separation)
 		}
-		state, reported := voters.Hosts[h]
-		for _, server := range voters.Servers {
+		state, reported := set.Hosts[h]
+		for _, server := range set.Servers {
 			if server.Host == h && server.Votes {
 				voter.Votes = true
 				if reported && state.ServerID != server.ID {
@@ -62,16 +65,16 @@ func (l *Controller) voterList() wire.Voters {
 			voter.Note = "its copy of the cluster state cannot be used: " + state.NotVotingReason
 		case voter.Votes && !voter.Wanted:
 			voter.Note = "it is being removed from the voters"
-		case joining && len(voters.Want) == 2 && offline:
+		case joining && len(set.Want) == 2 && offline:
 			voter.Note = "it will vote when it is online again"
 		case joining:
 			voter.Note = "it does not vote yet"
 		}
 		resp.Voters = append(resp.Voters, voter)
 	}
-	resp.Settled = voters.Next() == leader.VoterChange{}
+	resp.Settled = set.Next() == voters.Change{}
 	if !resp.Settled { // Once the voters are settled, the changer's description is out of date until its next check.
-		resp.Doing = l.changer.progress()
+		resp.Doing = l.changer.Progress()
 	}
 	return resp
 }
@@ -89,29 +92,29 @@ func (b API) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters
 	}
 	for _, h := range c.Add {
 		if slices.Contains(c.Remove, h) {
-			if err := l.changer.renew(ctx, h); err != nil {
+			if err := l.changer.Renew(ctx, h); err != nil {
 				return wire.Voters{}, err
 			}
 		}
 	}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: c.Auto, AuditInfo: ft.AuditInfo{By: c.By, Reason: c.Reason}}); err != nil {
-		return wire.Voters{}, writeFault(err, "the voters have changed")
+		return wire.Voters{}, loop.WriteFault(err, "the voters have changed")
 	}
-	l.changer.kicks.kick()
+	l.changer.Wake()
 	return l.voterList(), nil
 }
 
 // votersAfter returns the hosts that should vote after a change. It returns an error if the change is not allowed, for example
 // because a majority of the new voters would not be online.
 func (l *Controller) votersAfter(c wire.VotersChange) ([]ft.HostID, error) {
-	if !l.changer.hasCertificate {
+	if !l.changer.HasCertificate() {
 		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate, so it is the only voter", l.Host), Hint: "ftctl cluster init creates a cluster"}
 	}
-	voters := l.changer.voterSet()
+	voters := l.changer.Set()
 	want := slices.Clone(voters.Want)
 	for _, h := range c.Remove {
 		if !slices.Contains(want, h) {
-			return nil, badInput("%s is not a voter: the voters are %s", h, text.List(voters.Want))
+			return nil, lookup.BadInput("%s is not a voter: the voters are %s", h, text.List(voters.Want))
 		}
 		want = slices.DeleteFunc(want, func(o ft.HostID) bool { return o == h })
 	}
@@ -120,18 +123,18 @@ func (l *Controller) votersAfter(c wire.VotersChange) ([]ft.HostID, error) {
 		m, known := l.Member(h)
 		switch {
 		case slices.Contains(want, h):
-			return nil, badInput("%s is already a voter", h)
+			return nil, lookup.BadInput("%s is already a voter", h)
 		case !known:
 			v := l.View()
-			return nil, noHost(&v, h)
-		case l.checkReported(voters, h) != nil:
-			return nil, l.checkReported(voters, h)
+			return nil, lookup.NoHost(&v, h)
+		case l.changer.CheckReported(voters, h) != nil:
+			return nil, l.changer.CheckReported(voters, h)
 		case !reported || m.State != ft.StateAlive || m.Left:
 			return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not up, so it cannot get the cluster state", h), Hint: "start its agent"}
 		case wire.IsUnsupported(state):
 			return nil, wire.Unsupported(h)
 		case state.Applies < l.Voter.Ledger().Version:
-			return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot vote, because %s", h, needsUpgrade), Hint: "upgrade ftagent on that host"}
+			return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot vote, because %s", h, voting.NeedsUpgrade), Hint: "upgrade ftagent on that host"}
 		}
 		want = append(want, h)
 	}
@@ -147,23 +150,10 @@ func (l *Controller) votersAfter(c wire.VotersChange) ([]ft.HostID, error) {
 		return nil, &ft.Fault{Code: ft.FaultRefused, Text: "there would be no voter left", Hint: "add another host first"}
 	case len(want) > ft.VotersMax:
 		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%d hosts would vote, but at most %d can", len(want), ft.VotersMax), Hint: "ftctl voters replace HOST NEW"}
-	case online < ft.Majority(len(want)) && l.checkReported(voters, want...) != nil:
-		return nil, l.checkReported(voters, want...)
+	case online < ft.Majority(len(want)) && l.changer.CheckReported(voters, want...) != nil:
+		return nil, l.changer.CheckReported(voters, want...)
 	case online < ft.Majority(len(want)):
 		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("only %[2]d of %[1]s would be up, which is not a majority", text.List(want), online), Hint: "first start the agents of the others, or choose hosts that are alive"}
 	}
 	return want, nil
-}
-
-// checkReported returns a temporary fault if one of the given hosts is alive but has not reported yet. This leader may have
-// been elected only a moment ago.
-func (l *Controller) checkReported(voters leader.VoterSet, hosts ...ft.HostID) error {
-	for _, h := range hosts {
-		if l.IsAlive(h) {
-			if _, reported := voters.Hosts[h]; !reported {
-				return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has not reported to the leader %s yet", h, l.Host), Hint: "try again", NotApplied: true}
-			}
-		}
-	}
-	return nil
 }

@@ -10,6 +10,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
+	"ftagent/internal/leader/decide"
 	"ftagent/internal/monitor/metrics"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/planner"
@@ -111,8 +113,8 @@ func stepAgrees(t *testing.T, w *world, s *ft.Status) {
 		want = !g.State.Rests()
 	}
 	_, v := w.bare()
-	next, _ := leader.Step(now, w.state, v)
-	if got := slices.ContainsFunc(next.Offers, func(p leader.Verdict) bool { return p.ForceReason == "" }); got != want {
+	next, _ := decide.Step(now, w.state, v)
+	if got := slices.ContainsFunc(next.Offers, func(p leader.Offer) bool { return p.ForceReason == "" }); got != want {
 		t.Errorf("got the offers %+v for %+v", next.Offers, g)
 	}
 }
@@ -140,7 +142,7 @@ func TestTheRecordedCrashOfACOLOPrimaryCounts(t *testing.T) {
 		own.Pair.Mechanism, secondary.Pair.Mechanism = ft.MechanismCOLO, ft.MechanismCOLO
 		w.forgotten(own, noted)
 		_, v := w.bare()
-		insist, reason := leader.Judge(now, w.state, &v, "web").ForceReason, w.status().Guests[0].Reason
+		insist, reason := assess.Judge(now, w.state, &v, "web").ForceReason, w.status().Guests[0].Reason
 		if (insist != "") != force || strings.Contains(reason, "crashed") == force {
 			t.Errorf("noted %q: the status says %q, and the verdict %q", noted, reason, insist)
 		}

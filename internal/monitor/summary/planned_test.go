@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/restores"
 )
 
 // Each case shows the same shortfall once as the normal course of a request, and once as a loss.
@@ -74,7 +75,7 @@ func TestARestoreKeepsTheRemedyForALostVoter(t *testing.T) {
 	w.vanish("a", time.Hour)
 	s := w.status()
 	before := s.Guests[0]
-	leader.PublishRestores(s, []ft.RestoreProgress{{Guest: "web", UUID: before.UUID, Host: "c", Stage: ft.RestoreStopping, Source: ft.RestoreSource{Archive: "far"}}})
+	restores.PublishRestores(s, []ft.RestoreProgress{{Guest: "web", UUID: before.UUID, Host: "c", Stage: ft.RestoreStopping, Source: ft.RestoreSource{Archive: "far"}}})
 	if g := s.Guests[0]; g.Help != before.Help || g.Help.Line == "" || g.Reason != "it is being restored from the archive far; "+before.Reason {
 		t.Errorf("got %q and %+v, after %q and %+v", g.Reason, g.Help, before.Reason, before.Help)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/status"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -46,7 +46,7 @@ func TestAResyncShowsPercentAndTimeLeft(t *testing.T) {
 			ID: ft.OrderID(run, 1, 0), Stage: tt.stage, MirrorFraction: 0.25, Progress: ft.Progress{RemainingBytes: 415 << 20, BytesPerSecond: tt.rate},
 		}}
 		w.state.Ledger.Run = run
-		leader.Publish(&s, now, w.state, &v)
+		status.Publish(&s, now, w.state, &v)
 		if is, why := summary.Protection(&s.Guests[0]), labelled(&s, "why"); is != "syncing 25 %" || why != tt.want {
 			t.Errorf("%s: got %q and %q, want syncing 25 %% and %q", tt.name, is, why, tt.want)
 		}

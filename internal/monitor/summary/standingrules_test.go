@@ -9,7 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/rules"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -24,9 +24,9 @@ func (w *world) remembers(stage ft.RuleStage, ago time.Duration) {
 	w.state.Ledger.RuleGuests = map[string]ledger.RuleGuest{"uuid-web": {Stage: stage, Host: "b", Since: now.Add(-ago), Why: "no room"}}
 }
 
-func (w *world) ruleWork() leader.RuleWork {
+func (w *world) ruleWork() rules.RuleWork {
 	_, v := w.bare()
-	return leader.FollowRules(now, w.state, &v)
+	return rules.Follow(now, w.state, &v)
 }
 
 // The status says of each guest what its rule then does.

@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/status"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -300,7 +301,7 @@ func TestGuestsOfABareSnapshot(t *testing.T) {
 	w := rack()
 	w.kill("a")
 	s, _ := w.bare()
-	leader.PublishFromPairs(&s)
+	status.PublishFromPairs(&s)
 	n, g := s.GuestCount, &s.Guests[0]
 	if n.Down != 1 || n.Unprotected != 2 || n.Guests != 6 || !strings.Contains(n.Partial, "this snapshot") {
 		t.Errorf("got %+v", n)
@@ -337,11 +338,11 @@ func TestFind(t *testing.T) {
 
 // A backup excuses that a guest is unprotected, and nothing else.
 func TestTroubleOfASuspendedPair(t *testing.T) {
-	for status, want := range map[ft.PairCompliance]int{ft.PairUnprotected: 0, ft.PairConflict: 1, ft.PairUnknown: 1} {
-		s := ft.Status{Pairs: []ft.PairStatus{{Name: "web", Status: status, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}}}}
-		leader.PublishFromPairs(&s)
+	for st, want := range map[ft.PairCompliance]int{ft.PairUnprotected: 0, ft.PairConflict: 1, ft.PairUnknown: 1} {
+		s := ft.Status{Pairs: []ft.PairStatus{{Name: "web", Status: st, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}}}}
+		status.PublishFromPairs(&s)
 		if got := summary.Conditions(&s, now); len(got) != want {
-			t.Errorf("%v: %+v, want %d conditions", status, got, want)
+			t.Errorf("%v: %+v, want %d conditions", st, got, want)
 		}
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
+	"ftagent/internal/leader/status"
+	"ftagent/internal/leader/view"
 )
 
 var now = time.Date(2026, 1, 5, 14, 30, 0, 0, time.Local)
@@ -72,11 +75,11 @@ func (w *world) vanish(h ft.HostID, ago time.Duration) {
 
 // bare returns the status without its list of guests.
 func (w *world) bare() (ft.Status, ft.View) {
-	in := leader.Inputs{Now: now, Policy: ft.DefaultPolicy(), MaxAge: 10 * time.Second, Majority: true, Records: w.state.Ledger.FailoverRecords}
+	in := view.Inputs{Now: now, Policy: ft.DefaultPolicy(), MaxAge: 10 * time.Second, Majority: true, Records: w.state.Ledger.FailoverRecords}
 	for i, h := range []ft.HostID{"a", "b", "c", "d", "e", "f"} {
 		m, away := w.members[h]
 		m.Host, m.Labels = h, ft.Labels{Rack: fmt.Sprintf("r%d", i/2+1)}
-		r := leader.Received{At: now, Report: ft.Report{Availability: ft.Availability{Host: h, ReportVersion: ft.ReportVersion{Epoch: 1}}, GuestsKnown: true, Ledger: ft.LedgerOf{Applies: ft.LedgerNewest}}}
+		r := view.Received{At: now, Report: ft.Report{Availability: ft.Availability{Host: h, ReportVersion: ft.ReportVersion{Epoch: 1}}, GuestsKnown: true, Ledger: ft.LedgerOf{Applies: ft.LedgerNewest}}}
 		if away {
 			r.At = now.Add(-w.silent)
 		}
@@ -89,7 +92,7 @@ func (w *world) bare() (ft.Status, ft.View) {
 			in.Reports = append(in.Reports, r)
 		}
 	}
-	v := leader.JoinSwaps(now, w.state, leader.BuildView(in))
+	v := assess.JoinSwaps(now, w.state, view.Build(in))
 	s := fdmatrix.Status(v.Snapshot)
 	s.Leader, s.Alarms = new(ft.HostID("e")), v.Alarms
 	s.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 9, PromoteAfterS: 20, Voters: w.voters}
@@ -104,7 +107,7 @@ func (w *world) bare() (ft.Status, ft.View) {
 
 func (w *world) status() *ft.Status {
 	s, v := w.bare()
-	leader.Publish(&s, now, w.state, &v)
+	status.Publish(&s, now, w.state, &v)
 	s.GuestCount.Warn = w.warn
 	return &s
 }

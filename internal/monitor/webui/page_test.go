@@ -19,6 +19,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/status"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/planner"
 )
@@ -51,7 +52,7 @@ func (m made) Status(context.Context) (ft.Status, error) {
 		m.fill(&s)
 	}
 	if s.GuestCount == nil {
-		leader.PublishFromPairs(&s)
+		status.PublishFromPairs(&s)
 	}
 	return s, nil
 }
@@ -72,7 +73,7 @@ func (m made) fill(s *ft.Status) {
 			p.Protection = &ft.PairProtection{State: ft.ProtectionSeeding, Reason: "its replica is not in sync yet"}
 		}
 	}
-	leader.Publish(s, today, leader.State{}, &ft.View{Hosts: m.bare})
+	status.Publish(s, today, leader.State{}, &ft.View{Hosts: m.bare})
 	for i := range s.Guests {
 		if g := &s.Guests[i]; g.Recovery == ft.RecoveryCheck && g.Pair == "mail" {
 			g.Recovery, g.Help = ft.RecoveryNone, ft.Command{}

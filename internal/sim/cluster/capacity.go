@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/status"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/monitor/summary"
 )
@@ -80,9 +81,9 @@ func (s *Sim) statusOf(l *lead, v *ft.View) ft.Status {
 }
 
 func statusAt(now time.Time, state leader.State, v *ft.View) ft.Status {
-	status := leader.NewStatus(v)
-	leader.Publish(&status, now, state, v)
-	return status
+	s := status.New(v)
+	status.Publish(&s, now, state, v)
+	return s
 }
 
 // checkCapacityToStart checks, once the cluster has settled, that the mirrored guests which the status shows as protected could

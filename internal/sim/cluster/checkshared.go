@@ -7,12 +7,15 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
+	"ftagent/internal/leader/status"
+	"ftagent/internal/leader/view"
 )
 
 // sharingCheckedEvery is the number of reports for each check of sharing, which builds several views.
 const sharingCheckedEvery = 64
 
-// status implements control.CoreOptions.Status.
+// status implements loop.Options.Status.
 func (l *lead) status(v ft.View, committed ledger.Ledger) ft.Status {
 	return statusAt(l.a.clock(), leader.State{Ledger: committed}, &v)
 }
@@ -36,13 +39,13 @@ func (l *lead) checkSharing(change func()) {
 	change()
 
 	in := l.Inputs()
-	var view ft.View
-	if view, in.Now = l.SharedView(); !reflect.DeepEqual(view, leader.BuildView(in)) {
+	var v ft.View
+	if v, in.Now = l.SharedView(); !reflect.DeepEqual(v, view.Build(in)) {
 		l.a.s.fail(checkShared, "the shared view of %s differs", l.a.name)
 	}
 	var status ft.Status
 	status, in.Now = l.SharedStatus()
-	if !reflect.DeepEqual(status, statusAt(in.Now, leader.State{Ledger: l.a.voter.Ledger}, new(leader.BuildView(in)))) {
+	if !reflect.DeepEqual(status, statusAt(in.Now, leader.State{Ledger: l.a.voter.Ledger}, new(view.Build(in)))) {
 		l.a.s.fail(checkShared, "the shared status of %s differs", l.a.name)
 	}
 	l.checkPartialStatus(in)
@@ -50,11 +53,11 @@ func (l *lead) checkSharing(change func()) {
 
 // checkPartialStatus checks that a partial view gives the same status and the same verdict as the whole one. The guest or host that it
 // selects changes from one check to the next.
-func (l *lead) checkPartialStatus(in leader.Inputs) {
+func (l *lead) checkPartialStatus(in view.Inputs) {
 	state := l.Newest()
 	state.Ledger = l.a.voter.Ledger
-	view := leader.BuildView(in)
-	whole := &ft.Whole{View: leader.Shown(in.Now, state, view), Records: in.Records}
+	v := view.Build(in)
+	whole := &ft.Whole{View: status.Shown(in.Now, state, v), Records: in.Records}
 	whole.Status = statusAt(in.Now, state, &whole.View)
 	guests, turn := whole.Status.Guests, l.changes/sharingCheckedEvery
 	if len(guests) == 0 {
@@ -65,17 +68,17 @@ func (l *lead) checkPartialStatus(in leader.Inputs) {
 	if turn%5 == 0 && guest.Host != "" {
 		claims = ledger.Claims{Hosts: []ft.HostID{guest.Host}}
 	}
-	selection := leader.Select(in, &state.Ledger, claims)
-	partial := leader.BuildPartialView(in, selection, whole)
-	status := statusAt(in.Now, state, new(leader.Shown(in.Now, state, partial)))
-	leader.FinishPartialStatus(&status, selection, &whole.Status)
-	if got, want := partOf(&status, &guest), partOf(&whole.Status, &guest); !reflect.DeepEqual(got, want) {
+	selection := view.Select(in, &state.Ledger, claims)
+	partial := view.BuildPartial(in, selection, whole)
+	s := statusAt(in.Now, state, new(status.Shown(in.Now, state, partial)))
+	status.FinishPartial(&s, selection, &whole.Status)
+	if got, want := partOf(&s, &guest), partOf(&whole.Status, &guest); !reflect.DeepEqual(got, want) {
 		l.a.s.fail(checkShared, "the partial status of %s for %v is %+v, but the whole one has %+v", l.a.name, claims, got, want)
 	}
 	if guest.Pair == "" {
 		return
 	}
-	if got, want := leader.JudgeTo(in.Now, state, &partial, guest.Pair, ""), leader.JudgeTo(in.Now, state, &view, guest.Pair, ""); !reflect.DeepEqual(got, want) {
+	if got, want := assess.JudgeTo(in.Now, state, &partial, guest.Pair, ""), assess.JudgeTo(in.Now, state, &v, guest.Pair, ""); !reflect.DeepEqual(got, want) {
 		l.a.s.fail(checkShared, "the partial view of %s gives %s the verdict %+v, but the whole one gives %+v", l.a.name, guest.Pair, got, want)
 	}
 }

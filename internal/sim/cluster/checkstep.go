@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/view"
 )
 
 // checkHeld checks that no move begins after an operator's cancel or pause has been committed.
@@ -47,7 +48,7 @@ func (s *Sim) checkLimitsNow(run *ft.Run) {
 }
 
 // checkDecision checks the decisions of Step against independent rules, on the same view.
-func (s *Sim) checkDecision(l *lead, in leader.Inputs, v *ft.View, run *ft.Run, actions []leader.Action) {
+func (s *Sim) checkDecision(l *lead, in view.Inputs, v *ft.View, run *ft.Run, actions []leader.Action) {
 	open := map[int]bool{}
 	for _, m := range run.Moves {
 		open[m.Move] = m.Phase == ft.MoveIntent
@@ -78,7 +79,7 @@ func (s *Sim) checkDecision(l *lead, in leader.Inputs, v *ft.View, run *ft.Run, 
 
 // checkRuns checks the plans that the leader starts automatically. They require a settled view and no pause. If no operator
 // requested the plan, the cluster must not have just lost many hosts at once.
-func (s *Sim) checkRuns(l *lead, in leader.Inputs, v *ft.View, actions []leader.Action) {
+func (s *Sim) checkRuns(l *lead, in view.Inputs, v *ft.View, actions []leader.Action) {
 	for _, a := range actions {
 		if a.Propose == nil || a.Propose.Kind != ledger.EntryRun {
 			continue
@@ -151,7 +152,7 @@ func (s *Sim) checkVerdict(l *lead, run *ft.Run, m ft.Move, r ft.MoveRun, e *led
 }
 
 // checkBegin checks that this move may start, given the leader's view.
-func (s *Sim) checkBegin(l *lead, in leader.Inputs, v *ft.View, run *ft.Run, m ft.Move, open map[int]bool) {
+func (s *Sim) checkBegin(l *lead, in view.Inputs, v *ft.View, run *ft.Run, m ft.Move, open map[int]bool) {
 	if why := s.unsettled(l, in); why != "" && !rejoins(v, m) {
 		s.fail(checkView, "%s starts move %d of %s: %s", l.a.name, m.ID, run.Name(), why)
 	}
@@ -202,7 +203,7 @@ func (s *Sim) checkFits(l *lead, v *ft.View, run *ft.Run, m ft.Move, to ft.Host,
 }
 
 // seenActive counts the live hosts that report a guest as active.
-func seenActive(in leader.Inputs, uuid string) int {
+func seenActive(in view.Inputs, uuid string) int {
 	n := 0
 	for _, r := range in.Reports {
 		alive := slices.ContainsFunc(in.Members, func(m ft.Member) bool {
@@ -218,7 +219,7 @@ func seenActive(in leader.Inputs, uuid string) int {
 }
 
 // unsettled returns why no plan may be made from the leader's inputs, by independent rules.
-func (s *Sim) unsettled(l *lead, in leader.Inputs) string {
+func (s *Sim) unsettled(l *lead, in view.Inputs) string {
 	if !in.Majority {
 		return "no majority"
 	}
@@ -226,7 +227,7 @@ func (s *Sim) unsettled(l *lead, in leader.Inputs) string {
 		if m.State != ft.StateAlive || m.Left {
 			continue
 		}
-		fresh := slices.ContainsFunc(in.Reports, func(r leader.Received) bool {
+		fresh := slices.ContainsFunc(in.Reports, func(r view.Received) bool {
 			// A host whose libvirt is unavailable does not block planning.
 			known := r.Report.GuestsKnown || r.Report.Availability.Hypervisor != ""
 			return r.Report.Availability.Host == m.Host && known && in.Now.Sub(r.At) <= in.MaxAge
@@ -243,7 +244,7 @@ func (s *Sim) unsettled(l *lead, in leader.Inputs) string {
 }
 
 // checkPlanned is called when a plan is made or applied.
-func (s *Sim) checkPlanned(l *lead, in leader.Inputs) {
+func (s *Sim) checkPlanned(l *lead, in view.Inputs) {
 	if why := s.unsettled(l, in); why != "" {
 		s.fail(checkView, "%s plans: %s", l.a.name, why)
 	}

@@ -10,13 +10,13 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
-	"ftagent/internal/leader/control"
+	"ftagent/internal/leader/control/loop"
 )
 
 // This file has the simulated operator's actions on protected guests.
 
 // judge evaluates a pair by what the leader sees now. The verdict on a pair that it does not see is empty.
-func (l *lead) judge(pair string) control.Judgement {
+func (l *lead) judge(pair string) loop.Judgement {
 	j, err := l.Judge(pair)
 	if err != nil {
 		j.Status.Record = l.a.voter.Ledger.FailoverRecord(pair)
@@ -25,7 +25,7 @@ func (l *lead) judge(pair string) control.Judgement {
 }
 
 // request asks the leader for a failover, and reports whether the leader accepted the request.
-func (p *operator) request(l *lead, j control.Judgement, r wire.FailoverRequest) bool {
+func (p *operator) request(l *lead, j loop.Judgement, r wire.FailoverRequest) bool {
 	if j.Status.Protection == nil || j.Status.Record.FailoverInProgress() {
 		return false
 	}

@@ -9,14 +9,15 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
-	"ftagent/internal/leader/control"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/view"
 	"ftagent/internal/sim/raftsim"
 	"ftagent/internal/sim/vtime"
 )
 
-// lead is what a voter's agent does while it leads: the product's control.Core, and the loop that calls it.
+// lead is what a voter's agent does while it leads: the product's loop.Core, and the loop that calls it.
 type lead struct {
-	*control.Core
+	*loop.Core
 	a *agent
 
 	awake    bool          // a poll is scheduled
@@ -35,7 +36,7 @@ type lead struct {
 	aligned   time.Duration               // when it last gave all voters the same ledger
 }
 
-// step describes a call of leader.Step.
+// step describes a call of decide.Step.
 type step struct {
 	term        ft.Term // the term of the state before the call
 	acted       bool
@@ -44,7 +45,7 @@ type step struct {
 
 func newLead(a *agent) *lead {
 	l, settings := &lead{a: a}, a.s.o.Mutants.settings(a.s.shape.settings)
-	l.Core = control.NewCore(control.CoreOptions{
+	l.Core = loop.New(loop.Options{
 		Host: a.name, Raft: &leaderRaft{l: l}, Agents: agents{l}, Settings: func() leader.Settings { return settings },
 		Inputs: a.gossiped, Decide: l.decide, Status: l.status, PowerOff: a.fence, Now: a.clock, Wake: l.wake, Log: a.log(),
 		Silent: peers{a}.KernelSilent, Verify: a.verify, GiveWay: func(string) { a.voter.GiveWay() },
@@ -107,7 +108,7 @@ func (l *lead) poll() {
 	})
 }
 
-// decide is leader.Step, or a mutant of it, with the checks of its decisions.
+// decide is decide.Step, or a mutant of it, with the checks of its decisions.
 func (l *lead) decide(now time.Time, state leader.State, view ft.View) (leader.State, []leader.Action) {
 	s := l.a.s
 	if s.o.Mutants.Undone && l.last.interrupted {
@@ -144,8 +145,8 @@ func (l *lead) decide(now time.Time, state leader.State, view ft.View) (leader.S
 }
 
 // gossiped returns what membership and the configuration add to a view.
-func (a *agent) gossiped() leader.Inputs {
-	in := leader.Inputs{Policy: a.s.policy, Members: a.members(), MaxAge: leader.MissedReports * a.s.shape.interval}
+func (a *agent) gossiped() view.Inputs {
+	in := view.Inputs{Policy: a.s.policy, Members: a.members(), MaxAge: leader.MissedReports * a.s.shape.interval}
 	for _, h := range a.s.hosts {
 		if av, ok := h.availabilitySeenBy(a.host); ok {
 			in.Availabilities = append(in.Availabilities, av)
@@ -183,7 +184,7 @@ func (l *lead) write(e ledger.Entry, done func(error)) {
 	})
 }
 
-// leaderRaft implements control.Raft.
+// leaderRaft implements loop.Raft.
 type leaderRaft struct {
 	l *lead
 	// These fields cache a copy of the ledger, with the server and log index that it came from.

@@ -8,7 +8,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -204,7 +204,7 @@ func (s *Sim) hostOfOrdinary(g *guest) ft.HostID {
 
 // suggestsStart reports whether the leader refuses a failover because the guest is shut off on a live host, or because the host of
 // its replica is lost.
-func suggestsStart(v *ft.View, verdict leader.Verdict) bool {
+func suggestsStart(v *ft.View, verdict assess.Verdict) bool {
 	from, to := v.Host(verdict.Failover.From), v.Host(verdict.Failover.To)
 	switch {
 	case verdict.Safe():

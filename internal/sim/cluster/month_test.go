@@ -13,7 +13,11 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/leader"
-	"ftagent/internal/leader/control"
+	"ftagent/internal/leader/archives"
+	"ftagent/internal/leader/control/loop"
+	"ftagent/internal/leader/events"
+	"ftagent/internal/leader/status"
+	"ftagent/internal/leader/uptimerecord"
 )
 
 const (
@@ -127,7 +131,7 @@ func (m *month) pass(d time.Duration) {
 		}
 		m.observe()
 		m.record()
-		m.advance(control.RecordUptimeEvery)
+		m.advance(loop.RecordUptimeEvery)
 	}
 }
 
@@ -156,12 +160,12 @@ func (m *month) record() {
 	}
 	view, state := l.View(), l.Newest()
 	state.Ledger = l.a.voter.Ledger.Clone()
-	status := statusAt(m.clock(), state, new(leader.Shown(m.clock(), state, view)))
-	leader.PublishArchive(&status, &view, m.clock(), m.archive)
-	if entry, isDue := leader.RecordUptime(m.clock(), state, &view, &status); isDue {
+	s := statusAt(m.clock(), state, new(status.Shown(m.clock(), state, view)))
+	archives.PublishArchive(&s, &view, m.clock(), m.archive)
+	if entry, isDue := uptimerecord.Update(m.clock(), state, &view, &s); isDue {
 		l.write(entry, nil)
-	} else if events := leader.PresenceEvents(m.clock(), &state.Ledger, &view); len(events) > 0 {
-		l.write(ledger.Entry{Kind: ledger.EntryObserved, Events: events}, nil)
+	} else if all := events.OfPresence(m.clock(), &state.Ledger, &view); len(all) > 0 {
+		l.write(ledger.Entry{Kind: ledger.EntryObserved, Events: all}, nil)
 	}
 }
 
@@ -176,7 +180,7 @@ func (m *month) skipTo(end time.Time) {
 		}
 		m.jump(next.Sub(m.clock()))
 		m.backUp()
-		m.pass(control.RecordUptimeEvery)
+		m.pass(loop.RecordUptimeEvery)
 	}
 }
 

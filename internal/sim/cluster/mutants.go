@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/decide"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/machine/qmp"
 )
@@ -123,7 +124,7 @@ func (b Mutants) step(now time.Time, st leader.State, v ft.View) (leader.State, 
 		return b.stepFailover(now, st, v)
 	}
 	if run := st.Ledger.Run; run == nil || run.Outcome != ft.RunRunning {
-		return leader.Step(now, st, v)
+		return decide.Step(now, st, v)
 	}
 	switch {
 	case b.Capacity:
@@ -133,10 +134,10 @@ func (b Mutants) step(now time.Time, st leader.State, v ft.View) (leader.State, 
 			return st, acts
 		}
 	case b.Intent:
-		next, acts := leader.Step(now, st, v)
+		next, acts := decide.Step(now, st, v)
 		return next, orderFirst(st.Ledger.Run, v, acts)
 	}
-	return leader.Step(now, st, v)
+	return decide.Step(now, st, v)
 }
 
 // stepWithoutCapacity calls Step with hosts that appear as free as if no move were open.
@@ -156,7 +157,7 @@ func stepWithoutCapacity(now time.Time, st leader.State, v ft.View) (leader.Stat
 			}
 		}
 	}
-	next, acts := leader.Step(now, st, v)
+	next, acts := decide.Step(now, st, v)
 	for i, a := range acts {
 		if a.Propose != nil && a.Propose.Kind == ledger.EntryIntent {
 			return next, acts[:i+1] // moves started in this call are not counted either

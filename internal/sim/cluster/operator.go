@@ -9,7 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/moves"
 	"ftagent/internal/planner"
 )
 
@@ -215,7 +215,7 @@ func (p *operator) apply(l *lead, plan ft.Plan, pairs []ft.Pair) {
 		return
 	}
 	v, in := l.View(), l.Inputs()
-	if err := leader.CheckPlan(&v, plan, pairs); err != nil {
+	if err := moves.CheckPlan(&v, plan, pairs); err != nil {
 		s.fig.count("plan refused: stale")
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/assess"
 )
 
 // The operator sets priorities and start dependencies for guests. These may delay a start by at most start.timeout.
@@ -38,7 +39,7 @@ func (p *operator) reorder(l *lead) {
 func (p *operator) setOrder(l *lead, pair string, order ft.StartOrder) bool {
 	known := &l.a.voter.Ledger
 	slices.Sort(order.After)
-	if known.FailoverRecord(pair).Revision == 0 || leader.StartOrders(known.FailoverRecords).Check(pair, order, strings.Clone) != nil {
+	if known.FailoverRecord(pair).Revision == 0 || assess.StartOrders(known.FailoverRecords).Check(pair, order, strings.Clone) != nil {
 		return false
 	}
 	p.s.trace.add("%s: operator gives %s %v", l.a.name, pair, order)

@@ -6,7 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
+	"ftagent/internal/leader/stale"
 )
 
 // A run with protected guests settles twice. The first time, some hosts are still offline, and every guest that can serve must
@@ -100,7 +100,7 @@ func (p *operator) discardUniqueCopies(l *lead) bool {
 			continue
 		}
 		for _, unique := range v.UniqueCopies[g.uuid] {
-			_, removal, err := leader.Discard(&l.a.voter.Ledger, &v, wire.DiscardRequest{UUID: g.uuid, Host: unique.Host})
+			_, removal, err := stale.Discard(&l.a.voter.Ledger, &v, wire.DiscardRequest{UUID: g.uuid, Host: unique.Host})
 			if err != nil {
 				continue
 			}

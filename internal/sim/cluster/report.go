@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/contact"
 	"ftagent/internal/sim/raftsim"
 	"ftagent/internal/sim/vtime"
 )
@@ -43,7 +44,7 @@ func (a *agent) report() {
 		r.Orders, r.HighestTerm = orders, term
 		a.published(r.Availability)
 		next := s.shape.interval
-		if leader.MissesHeartbeats(r) {
+		if contact.MissesHeartbeats(r) {
 			next = leader.ReportMissing
 		}
 		l := a.told
@@ -88,9 +89,9 @@ func (a *agent) observe() ft.Report {
 		return r
 	}
 	r.Guests, r.GuestsKnown = a.withHealth(h.guests()), true
-	r.Availability.Capacity, r.Availability.Held = h.capacity, a.product.Protects() && leader.HoldsWrites(r.Guests, a.accepted, a.product.RequiredReplicas().HasPendingOutdates())
+	r.Availability.Capacity, r.Availability.Held = h.capacity, a.product.Protects() && contact.HoldsWrites(r.Guests, a.accepted, a.product.RequiredReplicas().HasPendingOutdates())
 	if a.product.Protects() {
-		r.Availability.Stranded = leader.StrandedGuests(r.Guests, a.product.RequiredReplicas().HasPendingOutdate, r.Availability.ReportVersion.Seq)
+		r.Availability.Stranded = contact.StrandedGuests(r.Guests, a.product.RequiredReplicas().HasPendingOutdate, r.Availability.ReportVersion.Seq)
 	}
 	r.Availability.Free = h.capacity.Sub(h.used()).Clamp(h.capacity)
 	r.SpareMiB = h.space().SpareMiB

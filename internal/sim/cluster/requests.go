@@ -7,13 +7,14 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/records"
 	"ftagent/internal/sim/vtime"
 )
 
-// agents sends the leader's requests over the simulated network (control.Agents).
+// agents sends the leader's requests over the simulated network (loop.Agents).
 type agents struct{ *lead }
 
-// requestTimeout is no shorter than the deadlines of control.Core.
+// requestTimeout is no shorter than the deadlines of loop.Core.
 const requestTimeout = 15 * time.Second
 
 // stalling sends a request, but may first stall the leader's agent. The request is then sent after the stall, however stale it
@@ -114,7 +115,7 @@ func (l agents) SetPair(ctx context.Context, at ft.HostID, domain string, m *ft.
 	return peers{l.a}.tell(ctx, at, "restore", requestTimeout, func(ctx context.Context, b *agent) error {
 		defer b.kick()
 		g, err := b.kvm.Guest(ctx, uuid)
-		if err != nil || leader.IsRestoreObsolete(m, g.Pair) {
+		if err != nil || records.IsRestoreObsolete(m, g.Pair) {
 			return err
 		}
 		return b.product.ReplacePair(ctx, g, m)

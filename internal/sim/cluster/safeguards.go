@@ -13,6 +13,7 @@ import (
 	product "ftagent/internal/host"
 	"ftagent/internal/host/syncrep"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/decide"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
 	"ftagent/internal/sim/qemusim"
@@ -248,7 +249,7 @@ func (g Safeguard) step(now time.Time, st leader.State, v ft.View) (leader.State
 		st.Settings.Failover.Quiet = 0
 	default:
 	}
-	next, acts := leader.Step(now, st, v)
+	next, acts := decide.Step(now, st, v)
 	for _, a := range acts {
 		switch e := a.Propose; {
 		case e == nil:

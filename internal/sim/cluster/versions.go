@@ -8,12 +8,12 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
-	"ftagent/internal/leader"
 	"ftagent/internal/leader/control"
+	"ftagent/internal/leader/voters"
 )
 
 // This file models clusters in which some agents are of the previous release. Such an agent ignores the ledger entries that it
-// does not know. Leaders repair this as in control.Controller.align.
+// does not know. Leaders repair this as in voting.Aligner.Align.
 
 const (
 	// unheardFor and alignAgain have the same values as in the real agent.
@@ -229,7 +229,7 @@ func changeVoters(s *Sim) bool {
 	return true
 }
 
-func of(now leader.VoterSet, h ft.HostID) string { return now.Hosts[h].ServerID }
+func of(now voters.Set, h ft.HostID) string { return now.Hosts[h].ServerID }
 
 // damageLedger destroys a voter's copy of the ledger. It then needs a new raft server.
 func damageLedger(s *Sim) bool {
@@ -288,7 +288,7 @@ func (s *Sim) strikeVoters() {
 }
 
 // voterSet returns what a leader knows about the voters, or makes it count every one of them as alive.
-func (b Mutants) voterSet(now leader.VoterSet) leader.VoterSet {
+func (b Mutants) voterSet(now voters.Set) voters.Set {
 	if b.Majority {
 		for _, server := range now.Servers {
 			if _, there := now.Hosts[server.Host]; !there {
@@ -317,7 +317,7 @@ func (p *operator) settleVoters(l *lead) bool {
 // votersOpen returns what is still to do about the voters, or "".
 func (s *Sim) votersOpen(l *lead) string {
 	now := l.voterSet()
-	if step := now.Next(); step != (leader.VoterChange{}) {
+	if step := now.Next(); step != (voters.Change{}) {
 		return fmt.Sprintf("the voters are %v, want %v: next %+v", now.Servers, now.Want, step)
 	}
 	for _, server := range now.Servers {

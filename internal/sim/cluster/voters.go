@@ -8,11 +8,12 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/voters"
 	"ftagent/internal/sim/netsim"
 	"ftagent/internal/sim/raftsim"
 )
 
-// This file models the execution of voter changes, each step of which leader.VoterSet decides. It covers package control on the
+// This file models the execution of voter changes, each step of which voters.Set decides. It covers package control on the
 // leader, and the host that starts or removes its Raft server.
 
 // These timeouts have the same values as in the real agent.
@@ -94,10 +95,10 @@ func (a *agent) ledgerOf() (of ft.LedgerOf) {
 }
 
 // voterSet returns what this leader knows about the voters.
-func (l *lead) voterSet() leader.VoterSet {
+func (l *lead) voterSet() voters.Set {
 	v := l.a.voter
 	now := v.Servers()
-	set := leader.VoterSet{Self: l.a.name, Servers: now, Want: v.Ledger.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: uint64(v.Applied)}
+	set := voters.Set{Self: l.a.name, Servers: now, Want: v.Ledger.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: uint64(v.Applied)}
 	if len(set.Want) == 0 {
 		for _, server := range now {
 			set.Want = append(set.Want, server.Host)
@@ -146,13 +147,13 @@ func (l *lead) arrange() {
 	}
 }
 
-func (l *lead) changeVoter(now leader.VoterSet, done func(error)) {
+func (l *lead) changeVoter(now voters.Set, done func(error)) {
 	v, s, step := l.a.voter, l.a.s, now.Next()
 	if !l.Leading() || !v.Leads {
 		done(nil)
 		return
 	}
-	if step != (leader.VoterChange{}) {
+	if step != (voters.Change{}) {
 		s.trace.add("%s: voters: %+v", l.a.name, step)
 	}
 	switch {
@@ -202,7 +203,7 @@ func (l *lead) askServer(at ft.HostID, leave string, done func(string, error)) {
 }
 
 // renew makes a host give up its raft server, if the other voters still have theirs.
-func (l *lead) renew(now leader.VoterSet, h ft.HostID) {
+func (l *lead) renew(now voters.Set, h ft.HostID) {
 	l.askVoters(now, h, func() {
 		if !now.HasMajorityWithout(h) || !l.Leading() {
 			return
@@ -216,7 +217,7 @@ func (l *lead) renew(now leader.VoterSet, h ft.HostID) {
 }
 
 // askVoters corrects what is known of the voters, except for one host, by asking them.
-func (l *lead) askVoters(now leader.VoterSet, except ft.HostID, then func()) {
+func (l *lead) askVoters(now voters.Set, except ft.HostID, then func()) {
 	asked := 1
 	next := func() {
 		asked--
@@ -242,7 +243,7 @@ func (l *lead) askVoters(now leader.VoterSet, except ft.HostID, then func()) {
 
 // dismiss tells a host whose Raft server has been removed from the cluster to discard it. If there is no such host, it calls
 // choose.
-func (l *lead) dismiss(now leader.VoterSet, done func(error)) {
+func (l *lead) dismiss(now voters.Set, done func(error)) {
 	v := l.a.voter
 	for _, h := range l.a.s.hosts {
 		of := now.Hosts[h.name]
@@ -260,14 +261,14 @@ func (l *lead) dismiss(now leader.VoterSet, done func(error)) {
 }
 
 // choose changes the voters if the leader is configured to choose them automatically.
-func (l *lead) choose(now leader.VoterSet, done func(error)) {
+func (l *lead) choose(now voters.Set, done func(error)) {
 	if !l.a.voter.Ledger.AutoVoters {
 		done(nil)
 		return
 	}
-	var all []leader.Candidate
+	var all []voters.Candidate
 	for _, m := range l.a.members() {
-		c := leader.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, l.a.s.policy.Separation)}
+		c := voters.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, l.a.s.policy.Separation)}
 		if _, there := now.Hosts[m.Host]; !there || m.State != ft.StateAlive || m.Left {
 			c.Lost = l.a.clock()
 		}

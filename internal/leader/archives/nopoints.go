@@ -1,0 +1,69 @@
+package archives
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// An archive (a backup server) takes restore points only of mirrored guests that its invitation includes. This file explains in
+// the status why a guest gets none, and raises an alarm if its backups have stopped.
+
+// GuestsWithEndedBackups returns the names of the guests that have restore points on an archive but get no new ones. It also matches by name,
+// because a guest that was rebuilt has a new UUID.
+func GuestsWithEndedBackups(s *ft.Status, v *ft.View, opened ft.OpenedGuests, r wire.ArchiveReport) (names []string) {
+	ended := map[string]bool{}
+	for _, name := range r.Names {
+		ended[name] = true
+	}
+	for i := range s.Guests {
+		if guest := &s.Guests[i]; isArchived(guest, v, opened) { // the restore points under that name belong to this guest
+			delete(ended, guest.Name)
+		}
+	}
+	for i := range s.Guests {
+		g := &s.Guests[i]
+		if ended[g.Name] || r.Guests[g.UUID].Points > 0 && !isArchived(g, v, opened) {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// PublishNoPoints adds the reason to the status of each guest that gets no restore points, and an alarm if the guest used to
+// get them. Call it after PublishArchive.
+func PublishNoPoints(s *ft.Status, v *ft.View, archives []ft.Archive) {
+	if len(archives) == 0 {
+		return
+	}
+	for i := range s.Guests {
+		guest := &s.Guests[i]
+		if len(guest.Archived) > 0 || guest.UUID == "" || ft.IsSelftest(guest.UUID) {
+			continue
+		}
+		guest.NoPoints = whyNoPoints(guest, v)
+		at := slices.IndexFunc(archives, func(a ft.Archive) bool {
+			return a.Guests[guest.UUID].Points > 0 || slices.Contains(a.Ended, guest.Name)
+		})
+		if at >= 0 {
+			message := fmt.Sprintf("%s no longer gets restore points at the archive %s, because %s", guest.Name, archives[at].Name, guest.NoPoints)
+			message += ". If that is intended, delete its restore points on the archive with ftctl points --delete"
+			s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Pair: cmp.Or(guest.Pair, guest.Name), Text: message})
+		}
+	}
+}
+
+func whyNoPoints(guest *ft.GuestStatus, v *ft.View) string {
+	switch pair := v.ProtectedPair(guest.Pair); {
+	case guest.Kind != ft.MechanismMirror.String():
+		return "it is not mirrored, and restore points are read from a replica"
+	case pair == nil:
+		return "it has no replica yet"
+	case pair.Protection.Shared:
+		return "all its disks are on shared storage"
+	}
+	return "no invitation includes it; create a new one with ftctl archive invite"
+}

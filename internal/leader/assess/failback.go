@@ -1,0 +1,56 @@
+package assess
+
+import (
+	"fmt"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader/allowedhosts"
+)
+
+// FailbackIsPending reports whether a guest's failback is open, or the leader will request one when the conditions are met.
+func (c *Cluster) FailbackIsPending(pair string) bool {
+	record := c.State.Ledger.FailoverRecord(pair)
+	if record.Failback.Open() {
+		return true
+	}
+	if c.State.Settings.Auto.Failback == 0 || !IsAway(record) || c.View.ProtectedPair(pair) == nil {
+		return false
+	}
+	return c.WhyNeverAutomatic(record) == ""
+}
+
+// WhyNeverAutomatic returns why a guest does not return to its preferred host without an operator, however long it waits.
+// Otherwise it returns an empty string.
+func (c *Cluster) WhyNeverAutomatic(record ft.FailoverRecord) string {
+	p, pairView := c.PairNow(record.Pair), c.View.ProtectedPair(record.Pair)
+	to := record.Hosts.Preferred
+	switch {
+	case !p.Mechanism.Has(ft.DiskReplica) || pairView.OnSharedStorage || pairView.Protection.Shared:
+		return "it needs ftctl failback, because only mirrored guests with local disks return automatically"
+	case record.FailedOn == to:
+		return fmt.Sprintf("its disk or its start has failed on %s; after the repair, run ftctl failback %s", to, text.Shell(p.Called()))
+	case c.IsForgotten(to):
+		return fmt.Sprintf("%s is gone for good", to)
+	case !allowedhosts.IsAllowed(c.View, p, to):
+		return fmt.Sprintf("%s is not among its allowed hosts", to)
+	}
+	return c.WhyClientsWouldLose(record.Pair, to)
+}
+
+// WhyClientsWouldLose returns why a guest is not moved to a host automatically although it could run there, or an empty string if its
+// address is not known to stay behind. The guest works where it is, so the move could only do harm.
+func (c *Cluster) WhyClientsWouldLose(pair string, to ft.HostID) string {
+	if why := c.AddressOf(pair).WhyItStaysBehind(to); why != "" {
+		return "it does not return automatically, because its address would stay behind; " + why
+	}
+	return ""
+}
+
+// IsAway reports whether a protected guest is not on its preferred host.
+func IsAway(record ft.FailoverRecord) bool {
+	if record.Unprotected || ft.IsSelftest(record.UUID) {
+		return false
+	}
+	return record.Hosts.Preferred != "" && record.Hosts.Preferred != record.Host
+}

@@ -1,0 +1,100 @@
+package assess
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/leader/reported"
+)
+
+// This file tells operators, in the status, how a guest that is down will be recovered: automatically, after a wait, or only
+// after a command. It decides nothing. It rephrases the Verdict on which the leader acts, or the state of the failover that is
+// already open (FailoverRecord.FailoverInProgress).
+
+// Recovery describes for the status how a failover would recover a guest that is down. It only rephrases the verdict, and
+// decides nothing.
+func (a *Assessment) Recovery() ft.RecoveryStatus {
+	if record := a.record; record.FailoverInProgress() {
+		if why := a.state.Trouble(*record.FailoverRecord); why != "" {
+			return ft.RecoveryStatus{Recovery: ft.RecoveryBlocked, Detail: fmt.Sprintf("it cannot start on %s yet: %s", record.Failover.To, why)}
+		}
+		waitsFor := a.state.Attempt(*record.FailoverRecord).WaitReason
+		return ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: cmp.Or(waitsFor, "it is being started on "+string(record.Failover.To))}
+	}
+	verdict := a.Verdict()
+	if verdict.Failover.To != "" && reported.StateOf(a.view, verdict.Failover.To) != ft.StateDead {
+		return a.FailoverRecovery(verdict)
+	}
+	if old := a.NewestOutdated(); old != nil {
+		from := *a
+		from.target = old
+		return ft.RecoveryStatus{Recovery: ft.RecoveryOutdated, LosslessAdvice: from.losslessAdvice(), Detail: from.missingWritesText()}
+	}
+	return ft.RecoveryStatus{Recovery: ft.RecoveryNone, Detail: verdict.WhyUnsafe()}
+}
+
+// FailoverRecovery describes for the status the recovery of a guest whose verdict has a failover target.
+func (a *Assessment) FailoverRecovery(verdict Verdict) ft.RecoveryStatus {
+	mode, wait := a.state.Settings.Failover.Mode, a.remainingWait(verdict)
+	automatic := mode == leader.FailoverAuto && !verdict.Confirm && !a.isClusterPaused()
+	status := ft.RecoveryStatus{Recovery: ft.RecoveryConfirm, Detail: cmp.Or(verdict.WhyUnsafe(), verdict.ForceReason)}
+	switch {
+	case verdict.NoMemory:
+		status.Recovery = ft.RecoveryBlocked
+	case wait > 0:
+		status.Recovery, status.Until = ft.RecoveryWaits, a.now.Add(wait).Round(time.Second)
+		if automatic && (verdict.ForceReason == "" || verdict.Wait > 0) {
+			status.Recovery = ft.RecoveryAutomatic
+		}
+	case automatic && verdict.ForceReason == "" && a.awaitsNextReport():
+		status.Recovery, status.Detail = ft.RecoveryAutomatic, "the failover will start when the loss is confirmed"
+	case !verdict.Safe():
+		status.Recovery = ft.RecoveryBlocked
+	case verdict.ForceReason != "" || mode == leader.FailoverOff: // the failover needs --force
+		status.Recovery = ft.RecoveryForce
+		status.LosslessAdvice = verdict.LosslessAdvice
+		status.Detail = cmp.Or(verdict.ForceReason, "failover.mode is off")
+		status.MayBeOn = verdict.MayBeOn
+	case automatic:
+		status.Recovery = ft.RecoveryAutomatic
+	case verdict.CheckAdvice != "":
+		status.Recovery, status.Detail = ft.RecoveryCheck, verdict.CheckAdvice
+	case mode == leader.FailoverAuto:
+		status.Detail = "the leader does not start guests while the cluster is paused"
+	}
+	return status
+}
+
+// isClusterPaused reports whether an operator's pause of the cluster is in effect.
+func (a *Assessment) isClusterPaused() bool {
+	pause := a.state.Ledger.Controls.Pause
+	return pause != nil && !pause.Over(a.now)
+}
+
+// awaitsNextReport reports whether a failover waits only because the replica's host has yet to report the loss of the guest.
+func (a *Assessment) awaitsNextReport() bool {
+	return !a.IsReplicatedPair() && a.needsOnlyTime() && a.CheckTarget() != nil
+}
+
+// remainingWait returns how much longer the failover must wait if nothing changes except the time. The result is zero or negative if
+// waiting does not help.
+func (a *Assessment) remainingWait(verdict Verdict) time.Duration {
+	if verdict.Safe() || a.IsReplicatedPair() || a.CheckTarget() != nil {
+		return verdict.Wait
+	}
+	hv := a.view.Host(a.primaryHost)
+	switch since, gone := a.state.GoneSince[a.pair]; {
+	case gone && !a.shutOffOnPrimaryHost():
+		return goneConfirmDelay - a.now.Sub(since)
+	case !a.hostIsLost() || a.hostIsFenced():
+		return 0
+	case a.TargetIsRequired() && a.target.Guest.State.Active():
+		return a.target.Tolerance().FailoverDelay() - a.target.DisconnectedFor()
+	case !a.TargetIsRequired() && hv != nil && hv.Left:
+		return leader.AgentRestartGrace - a.hostSilence()
+	}
+	return a.state.LostAfter(a.view, a.primaryHost) - a.hostSilence()
+}

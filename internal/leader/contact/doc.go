@@ -1,0 +1,2 @@
+// Package contact tells from reports which guests have lost contact with their replicas.
+package contact

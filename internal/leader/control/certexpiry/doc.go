@@ -1,0 +1,2 @@
+// Package certexpiry warns of the hosts' certificates that expire soon.
+package certexpiry

@@ -1,0 +1,2 @@
+// Package notifier sends notifications of problems, failovers and restarts.
+package notifier

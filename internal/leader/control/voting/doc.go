@@ -1,0 +1,2 @@
+// Package voting keeps the voters and their copies of the ledger working.
+package voting

@@ -1,0 +1,141 @@
+package events
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/incident"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/ownership"
+	"ftagent/internal/leader/reported"
+)
+
+// A presence event records in the ledger (the replicated cluster state) that a host was lost or is online again.
+// The stored events show what has already been recorded, so a new leader does not repeat them.
+
+// KnownAsLost returns, for each host with a presence event, whether its latest such event says that it is lost.
+func KnownAsLost(events []ft.Event) map[ft.HostID]bool {
+	lost := map[ft.HostID]bool{}
+	for i := range events {
+		if e := &events[i]; e.Presence != "" {
+			lost[e.Host] = e.Presence == ft.PresenceLost
+		}
+	}
+	return lost
+}
+
+// OfPresence returns the events that the ledger does not have yet for the loss or return of hosts.
+func OfPresence(now time.Time, l *ledger.Ledger, v *ft.View) (all []ft.Event) {
+	lost := KnownAsLost(l.Events)
+	for i := range v.Hosts {
+		host := &v.Hosts[i]
+		if host.State == ft.StateAlive && lost[host.Host] {
+			all = append(all, ft.Event{Kind: ft.EventPair, Host: host.Host, Presence: ft.PresenceBack, Text: fmt.Sprintf("%s is online again", host.Host)})
+		}
+		if host.State != ft.StateDead || lost[host.Host] || l.Controls.Forgot(host.Host) {
+			continue
+		}
+		all = append(all, OfLoss(now, l, v, host, "is lost"))
+	}
+	return all
+}
+
+// guestsAffectedBy returns the guests that ran on a lost host or had a copy there. It uses both the host's last report and the
+// ledger, because a new leader may have no report from the host.
+func guestsAffectedBy(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.HostView) (all []ft.AffectedGuest) {
+	ranThere := map[string]bool{} // by pair; false if the host had only a copy
+	for _, g := range host.Guests {
+		switch {
+		case g.Pair == nil && g.State.Active():
+			all = append(all, ft.AffectedGuest{Guest: g.Name, Ran: true})
+		case g.Pair == nil:
+		case !g.Pair.Mechanism.IsMirroredOrCOLO():
+			ranThere[g.Pair.Name] = g.Pair.Role == ft.RolePrimary && g.State.Active()
+		case reported.IsCopy(&g) && g.Pair.State().CanTakeOver():
+			ranThere[g.Pair.Name] = false
+		}
+	}
+	for _, record := range l.Ownership {
+		if slices.Contains(record.HostsWith(ownership.Current, ownership.Behind), host.Host) {
+			ranThere[record.Pair] = false
+		}
+	}
+	for _, record := range l.FailoverRecords {
+		if hasJustFailedOver(now, record.Failover, host.Host) {
+			ranThere[record.Pair] = true
+		} else if record.Host == host.Host && record.LastKnown.Protected() {
+			ranThere[record.Pair] = !record.LastKnown.Stopped.IsOff()
+		}
+	}
+	for _, pair := range slices.Sorted(maps.Keys(ranThere)) {
+		if !l.FailoverRecord(pair).LastKnown.Deleted.IsZero() { // The host has only kept the replica of a deleted guest.
+			continue
+		}
+		record := l.FailoverRecord(pair)
+		wasOff := !ranThere[pair] && record.Host == host.Host && record.LastKnown.Stopped.IsOff()
+		all = append(all, ft.AffectedGuest{Guest: v.Snapshot.Called(pair), Pair: pair, Ran: ranThere[pair], Off: wasOff})
+	}
+	slices.SortStableFunc(all, func(a, b ft.AffectedGuest) int { return cmp.Compare(a.Guest, b.Guest) })
+	return all
+}
+
+// hasJustFailedOver reports whether f is a failover from a host that is running or has just ended. f may be nil.
+func hasJustFailedOver(now time.Time, f *ft.Failover, from ft.HostID) bool {
+	if f == nil || f.From != from || f.Kind().Planned() {
+		return false
+	}
+	return f.Ended.IsZero() || now.Sub(f.Ended) <= incident.NoticedWithin
+}
+
+// OfRecovery returns an event for each awaited guest (see incident.Awaited) that is fully protected again, or has no
+// protection any more.
+func OfRecovery(awaited map[string]string, l *ledger.Ledger, s *ft.Status) (all []ft.Event) {
+	guests := map[string]*ft.GuestStatus{}
+	for i := range s.Guests {
+		guests[s.Guests[i].Pair] = &s.Guests[i]
+	}
+	lost := KnownAsLost(l.Events)
+	for _, pair := range slices.Sorted(maps.Keys(awaited)) {
+		event := ft.Event{Kind: ft.EventPair, Pair: pair}
+		switch g := guests[pair]; {
+		case g != nil && isFullyProtected(g, lost) && g.State == ft.ServiceOff:
+			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" is shut off, with all replicas complete again"
+			event.Caveat = true
+		case g != nil && isFullyProtected(g, lost) && g.Protection == ft.ProtectionLevelDegraded:
+			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" has all of its replicas again, but is still degraded"
+		case g != nil && isFullyProtected(g, lost):
+			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" is protected again"
+		case g == nil && s.Settled && !l.FailoverRecord(pair).LastKnown.Protected(), !l.FailoverRecord(pair).LastKnown.Deleted.IsZero():
+			event.Milestone, event.Text = ft.MilestoneUnprotected, awaited[pair]+" is unprotected or deleted, and gets no new replica"
+		default:
+			continue
+		}
+		all = append(all, event)
+	}
+	return all
+}
+
+// isFullyProtected reports whether a guest has all of the replicas that it should have, none of which is on a lost host.
+func isFullyProtected(g *ft.GuestStatus, lost map[ft.HostID]bool) bool {
+	var copies []ft.HostID
+	switch {
+	case g.State == ft.ServiceOff:
+		copies = slices.Clone(g.Copies)
+	case !g.IsReplicated() && g.Protection != ft.ProtectionLevelStandbyOnly:
+	case len(g.Replicas) == 0:
+		copies = []ft.HostID{g.Host, g.Replica}
+	default:
+		copies = []ft.HostID{g.Host}
+		for _, r := range g.Replicas {
+			if r.InSync {
+				copies = append(copies, r.Host)
+			}
+		}
+	}
+	copies = slices.DeleteFunc(copies, func(h ft.HostID) bool { return lost[h] })
+	return len(copies) > max(g.Wanted, 1)
+}

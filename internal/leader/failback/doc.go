@@ -1,0 +1,2 @@
+// Package failback returns guests to their preferred hosts.
+package failback

@@ -1,0 +1,2 @@
+// Package moves executes the running plan, move by move.
+package moves

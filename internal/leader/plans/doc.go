@@ -1,0 +1,2 @@
+// Package plans begins the plans that need no operator.
+package plans

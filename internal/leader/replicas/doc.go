@@ -1,0 +1,2 @@
+// Package replicas gives each guest the number of replicas that it should have.
+package replicas

@@ -1,0 +1,38 @@
+package restores
+
+import (
+	"fmt"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader/reported"
+)
+
+// RehearsedGuests returns the guests of the rehearsals on the hosts that are not dead, sorted by name.
+func RehearsedGuests(v *ft.View) (all []ft.RehearsedGuest) {
+	for s := range reported.AllDomains(v) {
+		if s.Guest.IsRehearsed() && s.Host.State != ft.StateDead {
+			all = append(all, ft.RehearsedGuest{Name: s.Guest.Name, UUID: s.Guest.UUID, Host: s.Host.Host, Running: s.Guest.State.Active()})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b ft.RehearsedGuest) int { return text.CompareNatural(a.Name, b.Name) })
+	return all
+}
+
+// checkRemovable refuses to delete any guest other than an unprotected copy or a guest of a rehearsal. The host need not have
+// the guest, because its restore may be unfinished.
+func checkRemovable(host *ft.HostView, r wire.RestoreRequest) error {
+	if !reported.IsReporting(host) {
+		return &ft.Fault{Code: ft.FaultUnavailable, NotApplied: true, Text: fmt.Sprintf("%s was not removed, because %s is not reporting its guests", r.Guest, r.Host)}
+	}
+	switch g := host.Guest(r.UUID); {
+	case !ft.IsRestoredCopy(r.Guest), g != nil && g.Name != r.Guest:
+		return &ft.Fault{Code: ft.FaultRefused, NotApplied: true, Text: r.Guest + " was not removed, because it is not a copy that ftctl restore has made"}
+	case g != nil && g.Pair != nil:
+		hint := fmt.Sprintf("first run ftctl unprotect %s", text.Shell(r.Guest))
+		return &ft.Fault{Code: ft.FaultRefused, NotApplied: true, Text: r.Guest + " was not removed, because it is protected", Hint: hint}
+	}
+	return nil
+}

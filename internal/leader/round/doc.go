@@ -1,0 +1,2 @@
+// Package round collects the actions of one Step.
+package round

@@ -1,0 +1,2 @@
+// Package rules applies the standing rules, which protect guests by their names.
+package rules

@@ -1,0 +1,66 @@
+package status
+
+import (
+	"fmt"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader/assess"
+	"ftagent/internal/leader/reported"
+)
+
+// An administrator may delete a guest on its old host while its failover is stalled, and build another guest in its place. The
+// leader then abandons the failover. This requires that the target, the host that was to take over, withdraws by promising
+// never to start the guest (see failover/giveup.go). A target that may have started the guest has its newest writes, and refuses to
+// withdraw. The failover then continues, and the status shows an alarm about the "revived" guest.
+
+// revivedAlarms returns an alarm for each deleted guest that runs because of a failover.
+func revivedAlarms(c *assess.Cluster) (all []ft.Alarm) {
+	for _, record := range c.State.Ledger.FailoverRecords {
+		f := record.Failover
+		if f == nil || f.End() != ft.EndPromoted || f.Kind().Planned() {
+			continue
+		}
+		if message := revivedText(c.View, *f); message != "" {
+			all = append(all, ft.Alarm{Code: ft.AlarmRevived, Host: f.To, Pair: f.Pair, Text: message})
+		}
+	}
+	return all
+}
+
+// revivedText returns the alarm text if a completed failover has started a deleted guest, and otherwise an empty string. The
+// alarm lasts while the old host reports the deletion, and afterwards while another guest of the same name runs. If the leader
+// learned of the deletion only after the failover, the alarm requires such a namesake, because an administrator may just have
+// removed the stale definition on the old host.
+func revivedText(v *ft.View, f ft.Failover) string {
+	isRecent := reported.ReportsDeletion(v.Host(f.From), f.UUID)
+	to := v.Host(f.To)
+	if !f.Deleted && !isRecent || !reported.IsReporting(to) {
+		return ""
+	}
+	g := to.Guest(f.UUID)
+	if g == nil || g.IsReplica() || !g.State.Active() {
+		return ""
+	}
+	fact := fmt.Sprintf("%s was deleted on %s, but a failover started it on %s", g.Name, f.From, f.To)
+	if other := runningNamesake(v, g); other != "" {
+		return fmt.Sprintf("%s, and another %s is running on %s. Delete or rename one of them", fact, g.Name, other)
+	}
+	if f.Deleted && isRecent {
+		return fmt.Sprintf("%s. To delete it again, run on that host: %s", fact, reported.UndefineCommand(*g))
+	}
+	return ""
+}
+
+// runningNamesake returns a host on which another guest with the same name runs, or an empty string.
+func runningNamesake(v *ft.View, g *ft.Guest) ft.HostID {
+	for s := range reported.AllDomains(v) {
+		isNamesake := s.Guest.Name == g.Name && s.Guest.UUID != g.UUID
+		if !isNamesake || !reported.IsReporting(s.Host) {
+			continue
+		}
+		if s.Guest.State.Active() && !s.Guest.IsReplica() {
+			return s.Host.Host
+		}
+	}
+	return ""
+}

@@ -1,0 +1,89 @@
+package status
+
+import (
+	"fmt"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader/reported"
+)
+
+// A host that returns with an empty disk is alive, so nothing waits for it and no failover is offered. This file adds advice to
+// the status of its guests. They get the same last resort as the guests of a dead host: a start from an outdated copy on
+// another host, which is missing the newest writes. In both cases, that copy may first have to be freed from a paused process.
+
+// findLastResort advises the use of an outdated copy if the live host that should start the guest has lost its images, or
+// if the guest's host is dead and the only other copy is a paused old primary.
+func (c *statusBuilder) findLastResort() {
+	guest, a := &c.guestStatus, c.assessment
+	if guest.State == ft.ServiceRunning || guest.State == ft.ServicePaused || !c.pairStatus.Mechanism.Has(ft.DiskReplica) {
+		return
+	}
+	if a.Record().FailoverInProgress() {
+		c.findEmptyTarget(*a.Record().Failover)
+		return
+	}
+	hasReplica := a.Target().IsReported() && !c.isHostLost(a.Target().Host.Host)
+	if hasReplica {
+		return
+	}
+	if a.NewestOutdated() == nil {
+		c.findPausedCopy()
+		return
+	}
+	if !a.PrimaryHostHasNoImages() {
+		return
+	}
+	if guest.State == ft.ServiceUnknown {
+		guest.State = ft.ServiceDown
+	}
+	guest.RecoveryStatus = a.Recovery()
+	guest.Help = ft.Command{} // summary.Fill adds the failover
+}
+
+// findPausedCopy advises destroying the process of a paused old primary, so that its disks can be used as a last resort. Its
+// agent keeps that process until the guest runs elsewhere, and no failover uses a copy that still has such a process.
+func (c *statusBuilder) findPausedCopy() {
+	var lossless string
+	switch host := c.assessment.PrimaryHost(); {
+	case c.assessment.PrimaryHostHasNoImages():
+		lossless = fmt.Sprintf("make its images available again on %s", host)
+	case host != "" && c.isHostLost(host) && c.guestStatus.State != ft.ServiceUnknown:
+		lossless = fmt.Sprintf("bring %s back online", host)
+	default:
+		return
+	}
+	for old := range c.assessment.Instances() {
+		onceDestroyed := reported.Instance{Host: old.Host, Guest: new(*old.Guest)}
+		onceDestroyed.Guest.State = ft.GuestShutOff
+		if !reported.IsPausedPrimary(old.Guest) || !old.StaleIn(c.assessment.Record().Ownership) || !c.assessment.IsLastResort(onceDestroyed) {
+			continue
+		}
+		if c.guestStatus.State == ft.ServiceUnknown {
+			c.guestStatus.State = ft.ServiceDown
+		}
+		c.guestStatus.RecoveryStatus = ft.RecoveryStatus{
+			Recovery: ft.RecoveryRepair,
+			Detail:   fmt.Sprintf("%s; or, to use the older copy that is paused on %s", lossless, old.Host.Host),
+		}
+		c.guestStatus.Help = ft.Command{Line: "virsh destroy " + text.Shell(old.Guest.Name), On: old.Host.Host}
+		return
+	}
+}
+
+// findEmptyTarget advises the operator how to end a failover whose target has lost an image. The leader must not end it
+// automatically: the target's storage may only be late, and abandoning the failover would outdate the only current copy.
+func (c *statusBuilder) findEmptyTarget(f ft.Failover) {
+	target := c.assessment.Instance(ft.Instance{Host: f.To, UUID: f.UUID})
+	if !reported.IsReporting(target.Host) || !target.Guest.ImageMissing || f.Kind().Planned() {
+		return
+	}
+	if c.assessment.NewestOutdated() == nil {
+		return
+	}
+	c.guestStatus.RecoveryStatus = ft.RecoveryStatus{
+		Recovery: ft.RecoveryRepair,
+		Detail:   fmt.Sprintf("an image is missing on %s. Make it available again; or, to discard that copy and use an older one", f.To),
+	}
+	c.guestStatus.Help = ft.Command{Line: reported.UndefineCommand(*target.Guest), On: f.To}
+}

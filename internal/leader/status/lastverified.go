@@ -1,0 +1,23 @@
+package status
+
+import "ftagent/internal/ft"
+
+// differenceFlaw says that a failover would not bring back the guest's data as they are, because a verification has left a
+// difference. One of the two hosts has corrupted data.
+func (c *statusBuilder) differenceFlaw() (f setupFlaw) {
+	all := []*ft.Verification{c.protection.Verified}
+	for _, r := range c.protection.Replicas {
+		all = append(all, r.Verified)
+	}
+	for _, v := range all {
+		if v.Void() || !v.Unrepaired {
+			continue
+		}
+		hasSwapped := v.Replica == c.guestStatus.Host // A switchover counts as a replacement, but leaves the difference.
+		if hasSwapped || !v.Replaced {
+			f.reason = "it differed from its replica, which was not repaired"
+			f.remedy = `find out which of them is right; see "When a replica differs" in man 7 ftagent`
+		}
+	}
+	return f
+}

@@ -1,0 +1,27 @@
+package status
+
+import (
+	"maps"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+)
+
+// judgeRecoveryInstances returns a flaw while a recovery instance runs with the guest's addresses. Clients may then write
+// to the recovery instance, and no replica has that data.
+func (c *statusBuilder) judgeRecoveryInstances() finding {
+	guest, archives := &c.guestStatus, c.cluster.State.Ledger.ArchiveReports.Archives
+	for _, name := range slices.Sorted(maps.Keys(archives)) {
+		for _, instance := range archives[name].RecoveryInstances {
+			if instance.Of == guest.UUID && instance.Running {
+				return finding{
+					flaw:   ft.FlawRecoveryInstance,
+					reason: "it is also running as a recovery instance on the archive " + name,
+					remedy: phrase.ReturnCommands(guest.Name, instance.Name),
+				}
+			}
+		}
+	}
+	return finding{}
+}

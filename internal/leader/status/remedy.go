@@ -1,0 +1,127 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader/allowedhosts"
+	"ftagent/internal/leader/replicas"
+	"ftagent/internal/leader/reported"
+	"ftagent/internal/monitor/summary"
+)
+
+// This file adds advice to the status of a guest that runs but is not fully protected. GuestStatus.Help gets a command for the
+// operator, and GuestStatus.Detail gets an explanation. GuestStatus.Cause, if set, is the lost host that has caused the
+// problem. A standby is the secondary of a replicated pair, a separate guest that ftagent cannot create.
+
+// doctorCommand is the command that the status recommends for a problem with the setup of the hosts.
+const doctorCommand = "ftctl doctor"
+
+// findRemedy sets the command that would fix a degraded guest, or describes what ftagent is waiting for. summary.Fill later
+// adds the commands that contain the guest's name.
+func (c *statusBuilder) findRemedy() {
+	guest, pair := &c.guestStatus, c.pairStatus
+	inView := c.assessment.PairInView()
+	switch noPlace := noPlaceAdvice(c.cluster, inView); {
+	case noPlace != "" && guest.Recovery == "" && pair.Status != ft.PairConflict:
+		guest.Detail = noPlace
+	case guest.Recovery != "" || guest.Detail != "": // the guest already has advice
+	case pair.Status == ft.PairConflict:
+		guest.Detail = "ftagent takes no action on it until you resolve the conflict"
+	case c.stateOf(guest.Host) != ft.StateAlive && c.agentResponds():
+		guest.Detail = fmt.Sprintf("libvirt blocks for up to 40s while it kills a QEMU that hangs; if this lasts longer, check the libvirt daemon on %s", guest.Host)
+		guest.Help.Line = doctorCommand
+	case c.stateOf(guest.Host) != ft.StateAlive:
+		guest.Help = ft.Command{Line: "systemctl restart ftagent", On: guest.Host}
+	case c.domain.Health().Hangs && pair.Mechanism.Has(ft.DiskReplica):
+		guest.Detail = "ftagent is waiting for QEMU, and treats the guest as hung after two minutes"
+	case !pair.Mechanism.IsMirroredOrCOLO() && (pair.Status == ft.PairUnprotected || guest.Cause != ""):
+		c.adviseOnStandby()
+	case c.standbyIsPaused():
+		guest.Help = virsh("resume", c.replica)
+	case pair.Status == ft.PairUnprotected && c.status.Paused():
+		guest.Detail, guest.Help.Line = "no replica is created while the cluster is paused", "ftctl resume"
+	case pair.Status == ft.PairUnprotected && c.isReprotectedByLeader():
+		guest.Detail = "the resync will start automatically"
+		guest.Cause = cmp.Or(guest.Cause, c.deadHostJustLeft())
+	case pair.Status == ft.PairUnprotected: // summary.Fill recommends ftctl protect
+	case guest.Cause != "":
+		guest.Detail = "ftagent is about to mark the lost replica as outdated"
+	case c.stateOf(guest.Replica) == ft.StateSuspect:
+		guest.Detail = fmt.Sprintf("ftagent is waiting until %s responds again or is declared dead", guest.Replica)
+	case c.protection.Unready != "":
+		guest.Detail = "fix the problem on " + string(guest.Replica)
+	case pair.Status == ft.PairNonCompliant && c.cluster.State.Repairs[pair.Name].NoHostReason != "": // a rebalance would not find a host either
+		guest.Detail = "uncordon or add a host, or free up capacity on one"
+	case len(pair.DisallowedHosts) > 0 && inView != nil && !allowedhosts.HasHostLeft(&c.cluster.View.Snapshot, inView):
+		guest.Detail = allowedhosts.NoHostAdvice
+	case len(pair.DisallowedHosts) > 0, pair.Status == ft.PairNonCompliant && pair.Short != nil && pair.Short.Shared != "":
+		guest.Help.Line = "ftctl rebalance"
+	case pair.Status == ft.PairNonCompliant:
+		guest.Help.Line = "ftctl rebalance --repair-rules"
+	case guest.IfLost.Impact == ft.ImpactLost && guest.Replica != "":
+		guest.Detail = "ftagent is waiting until its replica is in sync again or is abandoned"
+	case guest.IfLost.Impact == ft.ImpactNoMajority:
+		guest.Detail, guest.Help.Line = c.voterRemedy()
+	default:
+		guest.Help.Line = doctorCommand
+	}
+}
+
+// isReprotectedByLeader reports whether the guest will get a new replica without an operator.
+func (c *statusBuilder) isReprotectedByLeader() bool {
+	state, view := &c.cluster.State, c.views[c.pairStatus.Name]
+	if state.Repairs[c.pairStatus.Name].ResyncsTo != "" {
+		return true
+	}
+	needsResume := state.Brake != nil && !state.Settings.Reprotect.Always
+	if view == nil || needsResume {
+		return false
+	}
+	if repair := state.Repairs[c.pairStatus.Name]; repair.NeedsSecondary {
+		return repair.NoHostReason == ""
+	}
+	justFailedOver := c.assessment.Record().FailoverInProgress() || c.guestStatus.FailedOver != nil && replicas.NewNeeds(c.cluster).LacksSecondary(view) // a later Step begins the repair
+	return justFailedOver && replicas.NewNeeds(c.cluster).ShouldReplaceSecondary(view)
+}
+
+// adviseOnStandby advises how a replicated pair can get a working secondary again. Only an operator can create one.
+func (c *statusBuilder) adviseOnStandby() {
+	guest := &c.guestStatus
+	standby := reported.None
+	for r := range c.assessment.Replicas() {
+		standby = reported.LikelierOf(standby, r.Instance)
+	}
+	pairSetCommand := fmt.Sprintf("ftctl pair set %s --primary %s --secondary HOST/GUEST", text.Shell(guest.Pair), text.Shell(string(guest.Host)+"/"+guest.Name))
+	host := guest.Replica
+	if standby.IsReported() {
+		host = standby.Host.Host
+	}
+	switch {
+	case host == "":
+		guest.Detail = "ftagent does not create standbys: create one, then run " + pairSetCommand
+	case c.stateOf(host) == ft.StateDead:
+		guest.Cause = cmp.Or(guest.Cause, host)
+		guest.Detail = fmt.Sprintf("ftagent does not create standbys, and is waiting for %s; if that host is permanently lost, run %s, then ftctl pair set with a new standby",
+			host, summary.Command("ftctl forget", string(host), ""))
+	case standby.IsReported() && standby.Guest.State.Active(): // an administrator has paused the standby
+		guest.Help = virsh("resume", standby)
+	case standby.IsReported():
+		guest.Help = virsh("start", standby)
+	}
+}
+
+func virsh(verb string, domain reported.Instance) ft.Command {
+	return ft.Command{Line: summary.Command("virsh "+verb, domain.Guest.Name, ""), On: domain.Host.Host}
+}
+
+// virshStart returns the command that starts a guest again. With on_crash=preserve its process is still there, and must end first.
+func virshStart(domain reported.Instance) ft.Command {
+	c := virsh("start", domain)
+	if domain.Crashed() && domain.Guest.State.Active() {
+		c.Line = virsh("destroy", domain).Line + " && " + c.Line
+	}
+	return c
+}

@@ -1,0 +1,226 @@
+package uptimerecord
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/incident"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/uptime"
+	"ftagent/internal/leader"
+	"ftagent/internal/leader/events"
+)
+
+// recording is a leader that records one guest on host a.
+type recording struct {
+	t          *testing.T
+	began, now time.Time
+	ledger     ledger.Ledger
+	host       ft.HostView
+	term       ft.Term
+	probes     leader.Probes
+}
+
+func newRecording(t *testing.T) *recording {
+	began := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	return &recording{t: t, began: began, now: began, host: ft.HostView{Host: "a", Known: true, Fresh: true, ReportVersion: ft.ReportVersion{Epoch: 1}, Boot: ft.Boot{ID: "1"}}}
+}
+
+// shows lets the status have the given guests for 20 s.
+func (r *recording) shows(guests ...ft.GuestStatus) { r.showsFor(20, guests...) }
+
+func (r *recording) showsFor(seconds int, guests ...ft.GuestStatus) {
+	for range seconds {
+		view := &ft.View{Leadership: ft.Leadership{Term: r.term}, Hosts: []ft.HostView{r.host}}
+		entry, _ := Update(r.now, leader.State{Ledger: r.ledger, Probes: r.probes}, view, &ft.Status{Guests: guests})
+		entry.Kind, entry.At = ledger.EntryObserved, r.now
+		entry.Events = append(entry.Events, events.OfPresence(r.now, &r.ledger, view)...)
+		if err := r.ledger.Apply(0, entry); err != nil {
+			r.t.Fatal(err)
+		}
+		r.now = r.now.Add(time.Second)
+		if r.host.State == ft.StateDead {
+			r.host.Age += time.Second
+		}
+	}
+}
+
+func (r *recording) hostIs(state ft.HostState, boot string) {
+	r.host.State, r.host.Boot.ID = state, boot
+	r.host.Age = 0
+}
+
+func (r *recording) want(periods ...string) uptime.Account {
+	r.t.Helper()
+	accounts := r.ledger.Uptime.Read(r.began, r.now, r.now)
+	var got []string
+	for _, p := range accounts[0].Periods {
+		got = append(got, fmt.Sprint(p.State, " ", p.Seconds()))
+	}
+	if len(accounts) != 1 || !slices.Equal(got, periods) {
+		r.t.Fatalf("got %d guests with %q, want one with %q", len(accounts), got, periods)
+	}
+	return accounts[0]
+}
+
+func shopIs(state ft.Service) ft.GuestStatus {
+	return ft.GuestStatus{Name: "shop", UUID: "u", Host: "a", State: state, Protection: ft.ProtectionLevelNone}
+}
+
+func TestTheRecordSurvivesARenameAndADeletion(t *testing.T) {
+	r := newRecording(t)
+	r.shows(shopIs(ft.ServiceDown))
+	renamed := shopIs(ft.ServiceOff)
+	renamed.Name = "store"
+	r.shows(renamed)
+	r.shows()
+	if got := r.want("down 20", "stopped 20", "absent 20"); got.Name != "store" || !got.Deleted {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestAnOutageBeginsWhenAHostWithoutAnAgentStopsAnswering(t *testing.T) {
+	r := newRecording(t)
+	r.shows(shopIs(ft.ServiceRunning))
+	r.hostIs(ft.StateDead, "1")
+	r.shows(shopIs(ft.ServiceUnknown))
+	r.probes = r.probes.With("a", r.now, false)
+	r.shows(shopIs(ft.ServiceDown))
+	r.want("unprotected 20", "unknown 20", "down 20")
+}
+
+func TestAnUnprotectedGuestOfALostHost(t *testing.T) {
+	tests := []struct {
+		name, boot  string
+		maintenance *ft.Maintenance
+		want        []string
+		incidents   int
+	}{
+		{"it is down until it is started again", "2", nil, []string{"unprotected 20", "down 40", "unprotected 20"}, 1},
+		{"only the agent was lost", "1", nil, []string{"unprotected 20", "unknown 20", "stopped 20", "unprotected 20"}, 1},
+		{"the reboot was planned", "2", &ft.Maintenance{Batches: [][]ft.HostID{{"a"}}, Phase: ft.MaintenanceWorking}, []string{"unprotected 20", "stopped 40", "unprotected 20"}, 0},
+		{"the host failed before it was empty", "2", &ft.Maintenance{Batches: [][]ft.HostID{{"a"}}}, []string{"unprotected 20", "down 40", "unprotected 20"}, 1},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRecording(t)
+			r.ledger.Controls.Maintenance = tt.maintenance
+			r.shows(shopIs(ft.ServiceRunning))
+			r.hostIs(ft.StateDead, "1")
+			r.shows(shopIs(ft.ServiceDown))
+			r.hostIs(ft.StateAlive, tt.boot)
+			r.shows(shopIs(ft.ServiceOff))
+			r.shows(shopIs(ft.ServiceRunning))
+			r.want(tt.want...)
+			if got := incident.Of(r.ledger.Events); len(got) != tt.incidents {
+				t.Errorf("got %+v, want %d incidents", got, tt.incidents)
+			}
+		})
+	}
+}
+
+func TestASiteThatWasShutDownInOrderIsNoIncident(t *testing.T) {
+	r := newRecording(t)
+	r.shows(shopIs(ft.ServiceOff))
+	r.now = r.now.Add(time.Hour)
+	r.hostIs(ft.StateAlive, "2")
+	r.shows(shopIs(ft.ServiceOff))
+	r.want("stopped 3640")
+	if got := incident.Of(r.ledger.Events); len(got) > 0 {
+		t.Errorf("got the incidents %+v", got)
+	}
+}
+
+func TestAnOutageSaysWhetherDataWasLost(t *testing.T) {
+	for name, tt := range map[string]struct {
+		failover ft.Failover
+		want     bool
+	}{
+		"current replica":  {ft.Failover{Copied: true, Lossless: true}, false},
+		"forced":           {ft.Failover{Copied: true}, true},
+		"outdated replica": {ft.Failover{OutdatedGeneration: 1}, true},
+		"restore point":    {ft.Failover{Restore: true}, true},
+	} {
+		r, guest := newRecording(t), shopIs(ft.ServiceDown)
+		guest.Pair, guest.Protection = "shop", ft.ProtectionLevelProtected
+		r.shows(guest)
+		tt.failover.Phase, tt.failover.Ended = ft.FailoverDone, r.now
+		r.ledger.FailoverRecords = []ft.FailoverRecord{{Pair: "shop", Failover: &tt.failover}}
+		guest.State = ft.ServiceRunning
+		r.shows(guest)
+		if got := r.want("down 20").Periods[0].DataLost; got != tt.want {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+func TestAChangeOfLeaderIsUnknownUnlessTheHostVouches(t *testing.T) {
+	for name, tt := range map[string]struct {
+		boot    ft.Boot
+		unknown int64
+	}{
+		"it ran throughout":   {ft.Boot{ID: "1", Ago: time.Hour}, 0},
+		"it was paused":       {ft.Boot{ID: "1", Ago: time.Hour, RunningFor: map[string]time.Duration{"u": 3 * time.Second}}, 10},
+		"it had just arrived": {ft.Boot{ID: "1", Ago: time.Hour, RunningFor: map[string]time.Duration{"u": 12 * time.Second}}, 0},
+		"the agent was away":  {ft.Boot{ID: "1", Ago: time.Second}, 10},
+	} {
+		r := newRecording(t)
+		r.shows(shopIs(ft.ServiceRunning))
+		r.now = r.ledger.Uptime.Confirmed.Add(10 * time.Second)
+		r.term, r.host.Boot = 2, tt.boot
+		r.shows(shopIs(ft.ServiceRunning))
+		if got := r.ledger.Uptime.Read(r.began, r.now, r.now)[0].UnknownS; got != tt.unknown {
+			t.Errorf("%s: got %d s unknown, want %d", name, got, tt.unknown)
+		}
+	}
+}
+
+func TestARollbackInTheRecord(t *testing.T) {
+	rollingBack := func(r *recording, failure string) {
+		r.host.Restores = []ft.RestoreProgress{{UUID: "u", Stage: ft.RestoreWriting, Error: failure}}
+		r.shows(shopIs(ft.ServiceDown))
+		r.host.Restores = nil
+	}
+	t.Run("it ends an outage", func(t *testing.T) {
+		r := newRecording(t)
+		r.shows(shopIs(ft.ServiceDown))
+		rollingBack(r, "")
+		r.shows(shopIs(ft.ServiceRunning))
+		if got := r.want("down 40", "unprotected 20").Periods[0]; !got.DataLost {
+			t.Errorf("got %+v, want lost data", got)
+		}
+	})
+	t.Run("it gets stuck", func(t *testing.T) {
+		r := newRecording(t)
+		r.shows(shopIs(ft.ServiceRunning))
+		rollingBack(r, "")
+		rollingBack(r, "the disk is full")
+		r.want("unprotected 20", "stopped 20", "down 20")
+	})
+}
+
+func TestAStartIsAnOutageOnlyIfItsPauseLasts(t *testing.T) {
+	for pause, want := range map[int][]string{0: {"stopped 20", "unprotected 20"}, 2: {"stopped 22", "unprotected 20"}, 20: {"stopped 20", "down 20", "unprotected 20"}} {
+		r := newRecording(t)
+		r.shows(shopIs(ft.ServiceOff))
+		r.host.Guests = []ft.Guest{{UUID: "u", Health: &ft.ReplicationHealth{Paused: true}}}
+		r.showsFor(pause, shopIs(ft.ServiceDown))
+		r.host.Guests = nil
+		r.shows(shopIs(ft.ServiceRunning))
+		r.want(want...)
+	}
+}
+
+func TestAJointRollbackThatWaitsForALostHostIsAnOutage(t *testing.T) {
+	r := newRecording(t)
+	other := ft.GuestStatus{Name: "web", UUID: "w", Host: "lost", State: ft.ServiceDown}
+	r.shows(shopIs(ft.ServiceRunning), other)
+	r.host.Restores = []ft.RestoreProgress{{UUID: "u", Stage: ft.RestoreStopping, JointProgress: ft.JointProgress{Members: []string{"u", "w"}, Waiting: true}}}
+	r.shows(shopIs(ft.ServiceOff), other)
+	if got := r.ledger.Uptime.Read(r.began, r.now, r.now)[0]; got.DownS != 20 || got.StoppedS != 0 {
+		t.Errorf("got %+v, want 20 s down", got.Totals)
+	}
+}

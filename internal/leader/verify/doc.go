@@ -1,0 +1,2 @@
+// Package verify chooses the replicas to compare with their guests.
+package verify

@@ -1,0 +1,20 @@
+package view
+
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/leader/reported"
+)
+
+// recordUncompared shows a pair as still syncing if its replica has not been compared yet.
+func recordUncompared(view *ft.PairView, primary, secondary *reported.Instance) {
+	if primary == nil || !view.Protection.State.State().HasReplica() {
+		return
+	}
+	if protection, metadata := &view.Protection, primary.Metadata(); metadata.Uncompared || secondary != nil && secondary.Metadata().Uncompared {
+		protection.Uncompared = true
+		protection.State = ft.ProtectionSeeding
+		if protection.Reason == "" {
+			protection.Reason = ft.BeingCompared(metadata.Peer.Host)
+		}
+	}
+}
