@@ -99,6 +99,7 @@ type fakeHost struct {
 	mu         sync.Mutex
 	definition string
 	running    bool
+	isSaved    bool
 	stops      int
 	// replicasAreCurrent says that a failover would start a replica.
 	replicasAreCurrent bool
@@ -158,10 +159,14 @@ func (h *fakeHost) Guest(context.Context, string) (g ft.Guest, _ error) {
 	return g, nil
 }
 
-func (*fakeHost) IsNoGuest(err error) bool                      { return errors.Is(err, errNoGuest) }
-func (*fakeHost) IsSaved(context.Context, string) (bool, error) { return false, nil }
-func (*fakeHost) TryDefinition(context.Context, string) error   { return nil }
-func (*fakeHost) KeepOff(context.Context, ft.Guest)             {}
+func (*fakeHost) IsNoGuest(err error) bool                    { return errors.Is(err, errNoGuest) }
+func (*fakeHost) TryDefinition(context.Context, string) error { return nil }
+func (*fakeHost) KeepOff(context.Context, ft.Guest)           {}
+
+func (h *fakeHost) IsSaved(context.Context, string) (isSaved bool, _ error) {
+	h.locked(func() { isSaved = h.isSaved })
+	return isSaved, nil
+}
 
 func (h *fakeHost) Shutdown(ctx context.Context, uuid string) error {
 	if h.shutdownTakes == 0 {

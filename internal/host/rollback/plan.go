@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/archive/definition"
 	"ftagent/internal/archive/stream"
 	"ftagent/internal/base/extent"
+	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 )
 
@@ -219,10 +220,12 @@ func (p *planner) guestTarget(name string) string {
 }
 
 // checkNotSaved returns a final error if the guest has saved memory, which would corrupt the restored disks when it is resumed.
+// The error offers more than a start, because a guest that has lost its images cannot start.
 func (j *job) checkNotSaved(ctx context.Context) error {
 	saved, err := j.o.Libvirt.IsSaved(ctx, j.UUID)
 	if saved {
-		return finalError{errors.New("the guest has saved memory, which would not match the restored disks; start the guest first")}
+		remedy := fmt.Sprintf("start it first, or run on %s: virsh managedsave-remove %s", j.o.Host, text.Shell(j.Guest))
+		return finalError{errors.New("its saved memory would not match the restored disks; " + remedy)}
 	}
 	return err
 }

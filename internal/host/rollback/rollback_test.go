@@ -197,6 +197,15 @@ func TestAnotherChipsetIsRefusedBeforeAnyChange(t *testing.T) {
 	})
 }
 
+// The guest may be unable to start, and the leader knows of saved memory only if the guest is protected.
+func TestTheRefusalOfASavedGuestSaysHowToDiscardItsMemory(t *testing.T) {
+	inWorld(t, func(w *world) {
+		point := w.oneDisk("abc")
+		w.running, w.isSaved = false, true
+		w.wantRefusal(point, "run on "+string(w.restorer.o.Host)+": virsh managedsave-remove db")
+	})
+}
+
 func TestAForgottenImageServerDoesNotKeepTheGuestDown(t *testing.T) {
 	inWorld(t, func(w *world) {
 		point := w.oneDisk("abc")
