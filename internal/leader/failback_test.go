@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 )
 
 // The request is still open if the guest fails on its preferred host before it is protected there.
@@ -33,5 +34,27 @@ func TestAFailbackHasNotFailedIfItsGuestIsMovedAwayAgain(t *testing.T) {
 		if got := d.newFailbackQueue().advance(record, &FailbackProgress{}); (got.end == ft.FailbackCancelled) != wantEnded {
 			t.Errorf("revision %d: got %+v, want the failback to be obsolete: %v", revision, got, wantEnded)
 		}
+	}
+}
+
+func TestAStepOfAFailbackBelongsToTheOperationThatHasTakenItOver(t *testing.T) {
+	ann, bob := ft.AuditInfo{By: "ann", Reason: "repaired"}, ft.AuditInfo{By: "bob", Reason: "tidying up"}
+	for _, tt := range []struct {
+		name, action, guest string
+		want                ft.AuditInfo
+	}{
+		{name: "a newer failback", action: "failback", guest: "web", want: bob},
+		{name: "the failback of another guest", action: "failback", guest: "db", want: ann},
+		{name: "another action", action: "verify", guest: "web", want: ann},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := twoReplicas(t)
+			w.ledger.Tasks = []ledger.Task{{Action: tt.action, Claims: ledger.Claims{Guests: []string{uuidOf(tt.guest)}}, AuditInfo: bob}}
+			record := w.ledger.FailoverRecord("web")
+			record.Failback = ft.Failback{State: ft.FailbackOpen, To: "host-d", AuditInfo: ann}
+			if got := outsideStep(&w.ledger, new(w.view())).failbackAuthor(record); got != tt.want {
+				t.Errorf("got %+v, want %+v", got, tt.want)
+			}
+		})
 	}
 }

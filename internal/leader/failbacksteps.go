@@ -115,7 +115,7 @@ func (q *failbackQueue) beginSwitchover(record ft.FailoverRecord, to ft.HostID, 
 		return failbackIsStuck(refusalText(err))
 	}
 	progress.Switchovers++
-	q.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: failbackAuthor(record.Failback)})
+	q.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: q.failbackAuthor(record)})
 	return failbackWaits("it is moving to %s", to)
 }
 
@@ -127,7 +127,7 @@ func (q *failbackQueue) beginRelocation(record ft.FailoverRecord, snapshot ft.Sn
 		return failbackFails(refusalText(err))
 	}
 	if len(plan.Moves) > 0 && q.fitsLimits(plan.Moves[0]) {
-		q.beginRun(plan, nil, ft.Run{By: record.Failback.By, Failback: true})
+		q.beginRun(plan, nil, ft.Run{By: q.failbackAuthor(record).By, Failback: true})
 	}
 	return failbackResult{}
 }
@@ -196,10 +196,19 @@ func (d *decision) requestSecondary(record ft.FailoverRecord, progress *Failback
 		spec.Host = record.Failback.To
 	}
 	progress.AskedForSecondary = f.RecordRevision
-	d.propose(ledger.Entry{Kind: ledger.EntryObserved, Specs: []ft.ReplicaSpec{spec}, AuditInfo: failbackAuthor(record.Failback)})
+	d.propose(ledger.Entry{Kind: ledger.EntryObserved, Specs: []ft.ReplicaSpec{spec}, AuditInfo: d.failbackAuthor(record)})
 }
 
-// failbackAuthor returns to whom and to what the events attribute a step of a failback.
-func failbackAuthor(request ft.Failback) ft.AuditInfo {
-	return ft.AuditInfo{By: request.By, Reason: cmp.Or(request.Reason, "failback")}
+// failbackAction is operation.ActionFailback, as the ledger stores it.
+const failbackAction = "failback"
+
+// failbackAuthor returns to whom and to what the events attribute a step of a failback. An operator's request stays open when a newer
+// operation replaces the one that has made it, so the remaining steps belong to the newer one.
+func (d *decision) failbackAuthor(record ft.FailoverRecord) ft.AuditInfo {
+	author := record.Failback.AuditInfo
+	failbacks := slices.DeleteFunc(slices.Clone(d.state.Ledger.Tasks), func(t ledger.Task) bool { return t.Action != failbackAction })
+	if task := ledger.TaskHolding(failbacks, record.UUID); task != nil && !record.Failback.Auto {
+		author = task.AuditInfo
+	}
+	return ft.AuditInfo{By: author.By, Reason: cmp.Or(author.Reason, "failback")}
 }
