@@ -142,9 +142,16 @@ func (d *decision) shouldFailOver(record *pairOwnership, guest *reportedInstance
 		return false
 	}
 	if repeated || guest.guest.Breakdown != ft.BreakdownNone || len(guest.guest.LiveOnly) > 0 {
-		return guest.storedState().HasReplica() && !record.Outdated(guest.generation()) && !guest.staysForSharedDisks(guest.guest)
+		return guest.hasCurrentReplica(record) && !guest.staysForSharedDisks(guest.guest)
 	}
 	return d.takesMemoryFromHigherPriority(record, guest) && d.assess(record.Pair).replicaCanStart()
+}
+
+// hasCurrentReplica reports whether a primary relies on a replica that the ledger has not outdated. The primary's own generation
+// does not tell: it is that of its newest replica, which it may have dropped while it keeps an older one.
+func (s reportedInstance) hasCurrentReplica(record *pairOwnership) bool {
+	isCurrent := func(r ft.Replica) bool { return !record.Outdated(r.Generation) }
+	return s.storedState().HasReplica() && slices.ContainsFunc(s.metadata().Replicas().Current(), isCurrent)
 }
 
 // staysOnHostAfterCrash reports whether the leader leaves a crashed guest on its host instead of failing it over automatically. An operator

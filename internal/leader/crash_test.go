@@ -204,6 +204,28 @@ func TestACrashedGuestWithSharedDisksIsFailedOverForALiveOnlyDisk(t *testing.T) 
 	}
 }
 
+func TestACrashedGuestIsFailedOverAfterItHasDroppedItsNewestReplica(t *testing.T) {
+	for name, needsFailover := range map[string]func(*ft.Guest){
+		"a live-only disk": func(g *ft.Guest) { g.LiveOnly = []string{"vdb"} },
+		"a breakdown":      func(g *ft.Guest) { g.Breakdown = ft.BreakdownHang },
+	} {
+		t.Run(name, func(t *testing.T) {
+			keepsOlderReplica := func(g *ft.Guest) {
+				g.Pair.Replication.Generation, g.Pair.Replication.Set = 4, ft.Replicas{currentOn("host-b", 3)}
+			}
+			w := crashWorld(t)
+			w.asksFor(ft.ReplicaSpec{Count: 2})
+			w.asksFor(ft.ReplicaSpec{Count: 1})
+			w.keepsOnly("host-e", 4, 3)
+			w.shows(crashed, keepsOlderReplica, needsFailover)
+			w.wantRemedy(ft.RemedyFailover, 0)
+			if f := w.ledger.FailoverRecord("web").Failover; f == nil || f.To != "host-b" {
+				t.Errorf("got the failover %+v, want one to host-b", f)
+			}
+		})
+	}
+}
+
 // libvirt can report a guest as crashed after a boot. Its host then starts it in the start order.
 func TestAGuestThatIsDueAfterABootUsesUpNoRestart(t *testing.T) {
 	w := crashWorld(t)
