@@ -311,11 +311,15 @@ func (d *decision) restoreCommand(guest *ft.GuestStatus) string {
 
 // mayBeLost reports whether a protected guest must stay in the view although no host reports a copy of it. Otherwise a guest whose hosts
 // were all replaced would vanish from the status without an alarm, and its archive would take it for a retired guest.
+// An operator who forgets the guest's host gives the guest up, unless an archive may restore it.
 func (in Inputs) mayBeLost(failoverRecord ft.FailoverRecord) bool {
 	record := in.ledger().Guest(failoverRecord.UUID, failoverRecord.Pair, nil)
 	if !record.Spec.Protected || record.Pair != failoverRecord.Pair || !failoverRecord.LastKnown.Protected() {
 		return false
 	}
+	if !failoverRecord.LastKnown.Settings.Mechanism.Has(ft.DiskReplica) || ft.IsSelftest(failoverRecord.UUID) {
+		return false
+	}
 	name := cmp.Or(failoverRecord.LastKnown.Name, failoverRecord.Pair)
-	return failoverRecord.LastKnown.Settings.Mechanism.Has(ft.DiskReplica) && isOpenedToArchive(in.Archives, failoverRecord.UUID, name)
+	return !in.Controls.Forgot(failoverRecord.Host) || isOpenedToArchive(in.Archives, failoverRecord.UUID, name)
 }

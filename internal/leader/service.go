@@ -75,11 +75,15 @@ func (c *statusBuilder) findState() {
 func (c *statusBuilder) hasVanished() bool {
 	a := c.assessment
 	pairView := a.view.ProtectedPair(a.pair)
-	if pairView == nil || pairView.DeletedOn == "" {
+	if pairView == nil {
 		return false
 	}
-	host := a.view.Host(pairView.DeletedOn)
-	return isReporting(host) && !slices.Contains(host.Deleted, pairView.UUID)
+	lastHost := pairView.DeletedOn
+	if lastHost == "" && a.record.LastKnown.Protected() { // No replica may be left to name the host.
+		lastHost = c.guestStatus.Host
+	}
+	host := a.view.Host(lastHost)
+	return isReporting(host) && host.Guest(pairView.UUID) == nil && !slices.Contains(host.Deleted, pairView.UUID)
 }
 
 // wasHandedToSilentHost reports whether a switchover has taken the guest from its host, and the destination has stopped responding
