@@ -72,10 +72,10 @@ func (s Settings) AttemptsMax() int { return orElse(s.Attempts, DefaultAttempts)
 // UnprotectedMax returns how many COLO pairs moves may leave unprotected at the same time.
 func (s Settings) UnprotectedMax() int { return orElse(s.MaxUnprotected, DefaultMaxUnprotected) }
 
-// ShareOrDefault returns the share of the hosts whose loss engages the brake.
+// ShareOrDefault returns the share of the hosts whose loss engages the mass-failure brake.
 func (b Brake) ShareOrDefault() float64 { return orElse(b.Share, DefaultBrakeShare) }
 
-// Window returns the time within which the hosts must be lost to engage the brake.
+// Window returns the time within which the hosts must be lost to engage the mass-failure brake.
 func (b Brake) Window() time.Duration { return orElse(b.Within, DefaultBrakeWithin) }
 
 // orElse returns v, or other if v is the zero value.

@@ -96,7 +96,7 @@ func (c *Cluster) IsProtected(pairView *ft.PairView) bool {
 	return pairView.Protection.State == ft.ProtectionProtected
 }
 
-// Index returns the ownership index for the decision's ledger and view. It builds one unless that of the view fits.
+// Index returns the ownership index for the cluster's ledger and view. It builds one unless that of the view fits.
 func (c *Cluster) Index() *reported.Index {
 	if c.index != nil {
 		return c.index

@@ -18,12 +18,12 @@ import (
 // The check comes before the failover is committed. A guest that does not fit therefore stays with its old host, and can run
 // there again as soon as that host returns.
 
-// StartMemory says which guests each host can still start. It is calculated on first use, and lasts for one decision.
+// StartMemory says which guests each host can still start. It is calculated on first use, and lasts as long as its Cluster.
 type StartMemory struct {
 	view     *ft.View
 	records  []ft.FailoverRecord
 	reserves *reserve.Cluster
-	// hasChanged is true once this decision has promised memory to a guest, which may change the best target of other guests.
+	// hasChanged is true once this Step has promised memory to a guest, which may change the best target of other guests.
 	hasChanged bool
 }
 
@@ -115,7 +115,7 @@ func (m *StartMemory) isReserved(replica reported.Instance) bool {
 	return h == nil || !slices.ContainsFunc(h.Shortages(), func(s reserve.Shortage) bool { return s.Pair == replica.Guest.Pair.Name })
 }
 
-// startMemory returns the decision's account of the memory for starting guests.
+// startMemory returns the cluster's account of the memory for starting guests.
 func (c *Cluster) startMemory() *StartMemory {
 	if c.memory == nil {
 		c.memory = newStartMemory(c.View, c.State.Ledger.FailoverRecords)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/round"
 )
@@ -41,5 +42,26 @@ func TestAnOpenAutomaticFailbackEndsWhenTheGuestHasFailedOnItsHost(t *testing.T)
 	got := d.newFailbackQueue().advance(record, &leader.FailbackProgress{})
 	if got.end != ft.FailbackFailed || !strings.Contains(got.detail, "has failed on host-d") {
 		t.Errorf("got %+v, want the failback to fail", got)
+	}
+}
+
+func TestAStepOfAFailbackBelongsToTheOperationThatHasTakenItOver(t *testing.T) {
+	ann, bob := ft.AuditInfo{By: "ann", Reason: "repaired"}, ft.AuditInfo{By: "bob", Reason: "tidying up"}
+	for _, tt := range []struct {
+		name, action, guest string
+		want                ft.AuditInfo
+	}{
+		{name: "a newer failback", action: "failback", guest: "web", want: bob},
+		{name: "the failback of another guest", action: "failback", guest: "db", want: ann},
+		{name: "another action", action: "verify", guest: "web", want: ann},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			d, record := webOnHostB()
+			d.State.Ledger.Tasks = []ledger.Task{{Action: tt.action, Claims: ledger.Claims{Guests: []string{"uuid-" + tt.guest}}, AuditInfo: bob}}
+			record.Failback = ft.Failback{State: ft.FailbackOpen, To: "host-d", AuditInfo: ann}
+			if got := d.failbackAuthor(record); got != tt.want {
+				t.Errorf("got %+v, want %+v", got, tt.want)
+			}
+		})
 	}
 }

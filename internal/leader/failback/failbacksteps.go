@@ -119,7 +119,7 @@ func (q *failbackQueue) beginSwitchover(record ft.FailoverRecord, to ft.HostID, 
 		return failbackIsStuck(switchover.RefusalText(err))
 	}
 	progress.Switchovers++
-	q.Propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: failbackAuthor(record.Failback)})
+	q.Propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: q.failbackAuthor(record)})
 	return failbackWaits("it is moving to %s", to)
 }
 
@@ -131,7 +131,7 @@ func (q *failbackQueue) beginRelocation(record ft.FailoverRecord, snapshot ft.Sn
 		return failbackFails(switchover.RefusalText(err))
 	}
 	if len(plan.Moves) > 0 && q.fitsLimits(plan.Moves[0]) {
-		q.BeginRun(plan, nil, ft.Run{By: record.Failback.By, Failback: true})
+		q.BeginRun(plan, nil, ft.Run{By: q.failbackAuthor(record).By, Failback: true})
 	}
 	return failbackResult{}
 }
@@ -200,10 +200,19 @@ func (d *Driver) requestSecondary(record ft.FailoverRecord, progress *leader.Fai
 		spec.Host = record.Failback.To
 	}
 	progress.AskedForSecondary = f.RecordRevision
-	d.Propose(ledger.Entry{Kind: ledger.EntryObserved, Specs: []ft.ReplicaSpec{spec}, AuditInfo: failbackAuthor(record.Failback)})
+	d.Propose(ledger.Entry{Kind: ledger.EntryObserved, Specs: []ft.ReplicaSpec{spec}, AuditInfo: d.failbackAuthor(record)})
 }
 
-// failbackAuthor returns to whom and to what the events attribute a step of a failback.
-func failbackAuthor(request ft.Failback) ft.AuditInfo {
-	return ft.AuditInfo{By: request.By, Reason: cmp.Or(request.Reason, "failback")}
+// failbackAction is operation.ActionFailback, as the ledger stores it.
+const failbackAction = "failback"
+
+// failbackAuthor returns to whom and to what the events attribute a step of a failback. An operator's request stays open when a newer
+// operation replaces the one that has made it, so the remaining steps belong to the newer one.
+func (d *Driver) failbackAuthor(record ft.FailoverRecord) ft.AuditInfo {
+	author := record.Failback.AuditInfo
+	failbacks := slices.DeleteFunc(slices.Clone(d.State.Ledger.Tasks), func(t ledger.Task) bool { return t.Action != failbackAction })
+	if task := ledger.TaskHolding(failbacks, record.UUID); task != nil && !record.Failback.Auto {
+		author = task.AuditInfo
+	}
+	return ft.AuditInfo{By: author.By, Reason: cmp.Or(author.Reason, "failback")}
 }

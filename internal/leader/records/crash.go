@@ -115,9 +115,16 @@ func (c *crashPolicy) shouldFailOver(record *reported.Record, guest *reported.In
 		return false
 	}
 	if repeated || guest.Guest.Breakdown != ft.BreakdownNone || len(guest.Guest.LiveOnly) > 0 {
-		return guest.StoredState().HasReplica() && !record.Outdated(guest.Generation()) && !guest.StaysForSharedDisks(guest.Guest)
+		return hasCurrentReplica(*guest, record) && !guest.StaysForSharedDisks(guest.Guest)
 	}
 	return c.takesMemoryFromHigherPriority(record, guest) && c.Assess(record.Pair).ReplicaCanStart()
+}
+
+// hasCurrentReplica reports whether a primary relies on a replica that the ledger has not outdated. The primary's own generation
+// does not tell: it is that of its newest replica, which it may have dropped while it keeps an older one.
+func hasCurrentReplica(primary reported.Instance, record *reported.Record) bool {
+	isCurrent := func(r ft.Replica) bool { return !record.Outdated(r.Generation) }
+	return primary.StoredState().HasReplica() && slices.ContainsFunc(primary.Metadata().Replicas().Current(), isCurrent)
 }
 
 // takesMemoryFromHigherPriority reports whether restarting a guest would take memory on its host that a guest with a higher priority uses, or needs

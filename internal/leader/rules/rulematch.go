@@ -44,11 +44,11 @@ func NewMatcher(c *assess.Cluster) *Matcher {
 }
 
 // Matches returns the unprotected guests that match a standing rule, the highest priority first.
-// Matches returns the guests that the standing rules match, including those that are left out.
 func Matches(s leader.State, v *ft.View) []Match {
 	return NewMatcher(&assess.Cluster{State: s, View: v}).Matches()
 }
 
+// Matches returns the unprotected guests that match a standing rule, the highest priority first.
 func (mt *Matcher) Matches() (all []Match) {
 	l := &mt.State.Ledger
 	if len(l.Rules) == 0 {

@@ -77,11 +77,15 @@ func (c *statusBuilder) findState() {
 func (c *statusBuilder) hasVanished() bool {
 	a := c.assessment
 	pairView := c.cluster.View.ProtectedPair(a.PairName())
-	if pairView == nil || pairView.DeletedOn == "" {
+	if pairView == nil {
 		return false
 	}
-	host := c.cluster.View.Host(pairView.DeletedOn)
-	return reported.IsReporting(host) && !slices.Contains(host.Deleted, pairView.UUID)
+	lastHost := pairView.DeletedOn
+	if lastHost == "" && a.Record().LastKnown.Protected() { // No replica may be left to name the host.
+		lastHost = c.guestStatus.Host
+	}
+	host := c.cluster.View.Host(lastHost)
+	return reported.IsReporting(host) && host.Guest(pairView.UUID) == nil && !slices.Contains(host.Deleted, pairView.UUID)
 }
 
 // wasHandedToSilentHost reports whether a switchover has taken the guest from its host, and the destination has stopped responding

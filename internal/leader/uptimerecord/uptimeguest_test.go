@@ -2,6 +2,7 @@ package uptimerecord
 
 import (
 	"testing"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/uptime"
@@ -11,8 +12,8 @@ import (
 func TestAFrozenGuestHasAnOutage(t *testing.T) {
 	web := &ft.GuestStatus{Name: "web", Pair: "web", UUID: "uuid-web", Host: "host-e", State: ft.ServiceDown, Reason: "web is frozen"}
 	web.Recovery = ft.RecoveryRepair
-	v := &ft.View{Hosts: []ft.HostView{{Host: "host-e", Known: true, Fresh: true}}}
-	r := &recorder{Cluster: &assess.Cluster{View: v}, status: &ft.Status{Hosts: []ft.HostStatus{{Host: ft.Host{Name: "host-e"}}}}}
+	v := &ft.View{Hosts: []ft.HostView{{Host: "host-e", Known: true, Fresh: true, ReportVersion: ft.ReportVersion{Epoch: 1, Seq: 1}}}}
+	r := &recorder{Cluster: &assess.Cluster{Now: time.Unix(1e9, 0), View: v}, status: &ft.Status{}}
 	if p := r.periodOf(web); p.State != uptime.Down || p.Cause != "web is frozen" {
 		t.Errorf("the record gets %+v", p)
 	}
