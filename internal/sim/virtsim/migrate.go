@@ -138,6 +138,7 @@ func (h *Host) finish(j *job, dest *Host, script Script, err error) {
 	if j.inQEMU {
 		def = def.WithVhost(false)
 	}
+	def.Waits = false // After a switchover the guest has the argument -incoming, but libvirt has given the new process its memory.
 	dest.place(def, j.state)
 	if !script.KeepSource {
 		h.kvm.Remove(def.UUID)
