@@ -24,6 +24,7 @@ func (p *player) finish() {
 		if status.Protection == ft.ProtectionLevelProtected {
 			p.unprotectedAtEnd = append(p.unprotectedAtEnd, g)
 		}
+		p.forgetLostRename(g)
 		if c := p.run(Step{"unprotect", g.name}); c.failed() {
 			p.fail(found(Expectation, "%v", c))
 		}

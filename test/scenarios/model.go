@@ -19,6 +19,8 @@ type guest struct {
 	// mayReturn is true if the guest was deleted during a failover, or if the status has not shown the deletion. If a failover
 	// starts the guest, it counts as existing again.
 	mayReturn bool
+	// renamedAt is when the guest was last renamed, or the zero time if it never was.
+	renamedAt time.Time
 	// autostart is true if autostart may have been enabled for the guest at any time.
 	autostart bool
 

@@ -32,6 +32,7 @@ func (p *player) resolve(step Step) (Step, bool) {
 			p.skip(step[0], "it names a guest that does not exist")
 			return nil, false
 		default:
+			p.forgetLostRename(p.guest(word))
 			resolved[i] = p.guest(word).name
 		}
 	}

@@ -58,6 +58,7 @@ func (p *player) virsh(g *guest, action Action) {
 	case Rename:
 		if p.act(g, g.primaryHost, Rename, g.name+"x") {
 			g.name += "x"
+			g.renamedAt = time.Now()
 		}
 	case Attach, AttachLive:
 		p.disks++
@@ -101,6 +102,23 @@ func (p *player) forgetEndedDisk(g *guest) {
 	if _, isAttached := own.Versions[g.data]; own.Versions != nil && !isAttached {
 		delete(g.flushed, g.data)
 		g.data, g.hasLiveOnlyDisk = "", false
+	}
+}
+
+// forgetLostRename gives a guest its earlier name in the model if a failover has started it from a copy that predates its rename.
+// The new name must keep working for as long as a stale copy has it, unless the operator has accepted an outdated copy.
+func (p *player) forgetLostRename(g *guest) {
+	if g.renamedAt.IsZero() {
+		return
+	}
+	s := p.status()
+	status := guestStatusIn(s, g)
+	if status.FailedOver == nil || status.FailedOver.At.Before(g.renamedAt) {
+		return
+	}
+	hasNewName := func(c ft.StaleCopy) bool { return c.UUID == g.uuid && c.Name == g.name }
+	if status.FailedOver.Outdated || !slices.ContainsFunc(s.StaleCopies, hasNewName) {
+		g.name = status.Name
 	}
 }
 

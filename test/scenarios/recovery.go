@@ -48,9 +48,7 @@ func (p *player) recoverAll() {
 	p.dissolve()
 	for _, g := range p.living() {
 		p.recoverGuest(g)
-		if status := p.guestStatus(g); status.FailedOver != nil && status.FailedOver.Outdated { // an outdated copy may predate a rename
-			g.name = status.Name
-		}
+		p.forgetLostRename(g)
 	}
 }
 
