@@ -88,7 +88,7 @@ func (a *Assessment) riskOfStoppedReplica() string {
 // inSyncUnderWatchdog reports whether the last report of the guest's host showed both an armed watchdog and the target in sync.
 // The watchdog resets the host before the guest can continue without its agent.
 func (a *Assessment) inSyncUnderWatchdog() bool {
-	if a.primary == nil || a.primary.Generation() != a.target.Generation() {
+	if a.primary == nil || !a.primary.ListsAsCurrent(*a.target) {
 		return false
 	}
 	return a.view.Host(a.primaryHost).ResetAfter > 0 && a.primary.InSyncWith(a.target.Host.Host)

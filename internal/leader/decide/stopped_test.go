@@ -288,3 +288,29 @@ func TestARefusalSaysWhetherWaitingHelps(t *testing.T) {
 		t.Errorf("its replica is outdated: %+v", is)
 	}
 }
+
+// The primary's own generation is that of its newest replica, whether or not it still has that replica.
+func TestAWatchdogVouchesForAnOlderReplicaThatTheGuestHasKept(t *testing.T) {
+	for name, tt := range map[string]struct {
+		listed int
+		risk   string
+	}{
+		"the guest lists the replica":                 {listed: 3},
+		"the guest lists another replica on its host": {listed: 2, risk: "the replica on host-b has stopped"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := mirrorWorld(t, leader.FailoverAuto)
+			w.asksFor(ft.ReplicaSpec{Count: 2})
+			w.asksFor(ft.ReplicaSpec{Count: 1})
+			w.primary(func(g *ft.Guest) {
+				g.Pair.Replication.Generation, g.Pair.Replication.Set = 4, ft.Replicas{currentOn("host-b", tt.listed)}
+			})
+			w.keepsOnly("host-e", 4, 3)
+			w.replica(stopped)
+			w.loses()
+			verdict := w.verdict()
+			wantText(t, "WhyUnsafe", verdict.WhyUnsafe(), "")
+			wantText(t, "ForceReason", verdict.ForceReason, tt.risk)
+		})
+	}
+}
