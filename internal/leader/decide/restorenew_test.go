@@ -217,3 +217,21 @@ func TestAStopForARollbackIsNotTheOwners(t *testing.T) {
 		}
 	}
 }
+
+func TestACOLOGuestStaysInTheStatusWhenBothHostsAreReinstalled(t *testing.T) {
+	w := webWorld(t, leader.FailoverAuto)
+	w.bind(3)
+	w.step()
+	w.hosts["host-e"].drop(uuidOf("web"))
+	w.hosts["host-b"].drop(uuidOf("web"))
+	w.after(time.Minute)
+	w.step()
+	if ft.PairByName(w.pairs(), "web") == nil {
+		t.Fatal("the guest has vanished from the view")
+	}
+	if got := w.webLine(); got.State != ft.ServiceUnknown || got.Cause != "host-e" {
+		t.Errorf("got the state %v with the cause %q, want unknown because of host-e", got.State, got.Cause)
+	}
+	w.unprotects()
+	w.wantNoPair()
+}

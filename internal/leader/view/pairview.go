@@ -189,9 +189,13 @@ func (in Inputs) mayBeLost(failoverRecord ft.FailoverRecord) bool {
 	if !record.Spec.Protected || record.Pair != failoverRecord.Pair || !failoverRecord.LastKnown.Protected() {
 		return false
 	}
-	if !failoverRecord.LastKnown.Settings.Mechanism.Has(ft.DiskReplica) || ft.IsSelftest(failoverRecord.UUID) {
+	mechanism := failoverRecord.LastKnown.Settings.Mechanism
+	if !mechanism.IsMirroredOrCOLO() || ft.IsSelftest(failoverRecord.UUID) {
 		return false
 	}
+	if !in.Controls.Forgot(failoverRecord.Host) {
+		return true
+	}
 	name := cmp.Or(failoverRecord.LastKnown.Name, failoverRecord.Pair)
-	return !in.Controls.Forgot(failoverRecord.Host) || reported.IsOpenedToArchive(in.Archives, failoverRecord.UUID, name)
+	return mechanism.Has(ft.DiskReplica) && reported.IsOpenedToArchive(in.Archives, failoverRecord.UUID, name)
 }
