@@ -122,6 +122,9 @@ func (p *player) begin(args Step) *command {
 		if args[0] == "standalone" {
 			on = g.primaryHost
 		}
+		if args.has("--outdated") {
+			p.noteUnmarkedCopy(g)
+		}
 	}
 	for _, g := range p.guests {
 		g.lossAccepted = g.lossAccepted || args[0] == "forget" && args.has(string(g.primaryHost)) && !args.has("--dry-run")

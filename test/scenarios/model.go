@@ -60,7 +60,7 @@ type guest struct {
 	// retired maps each host whose copy was retired by a restore to that copy's state. An entry is removed when the copy is
 	// discarded.
 	retired map[ft.HostID]retiredCopy
-	// unmarkedOn lists the hosts whose copy had no metadata when a restore retired it. ftctl discard keeps the images of such a copy.
+	// unmarkedOn lists the hosts whose copy had no metadata when a restore or a failover retired it. ftctl discard keeps the images of such a copy.
 	unmarkedOn []ft.HostID
 }
 

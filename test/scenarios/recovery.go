@@ -238,6 +238,13 @@ func (p *player) restoredOn(g *guest, host ft.HostID) error {
 	return nil
 }
 
+// noteUnmarkedCopy records whether the copy that a failover to an outdated replica would leave behind has no metadata.
+func (p *player) noteUnmarkedCopy(g *guest) {
+	if own, has := p.copyOn(g, g.primaryHost); has && !own.Marked && !p.healthy(g.primaryHost) {
+		g.unmarkedOn = append(g.unmarkedOn, g.primaryHost)
+	}
+}
+
 // retiredCopy is the state of an old copy at the time when a restore retired it.
 type retiredCopy struct {
 	version         uint64 // the version of its first image

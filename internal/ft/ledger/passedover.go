@@ -17,13 +17,13 @@ import (
 type PassedOver struct {
 	UUID string `json:"uuid"`
 	UpTo int    `json:"up_to"`
-	// Retired is the generation up to which a restore has replaced the guest's copies. No new replica may overwrite one of them.
+	// Retired is the generation up to which a restore, or the failover of an unprotected guest, has replaced its copies. No new replica may overwrite one of them.
 	Retired int `json:"retired,omitempty"`
 	// Unmarked is the host of a retired copy that has no metadata, because the guest was unprotected when that host was lost.
 	Unmarked ft.HostID `json:"unmarked,omitempty"`
 }
 
-// WasRetired reports whether a restore has replaced a guest's copy of the given generation.
+// WasRetired reports whether a guest's copy of the given generation was retired (see PassedOver.Retired).
 func (l *Ledger) WasRetired(uuid string, generation int) bool {
 	return slices.ContainsFunc(l.PassedOver, func(p PassedOver) bool { return p.UUID == uuid && p.Retired > 0 && generation <= p.Retired })
 }

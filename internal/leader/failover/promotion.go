@@ -282,6 +282,10 @@ func (p *promoter) endAsSucceeded(f ft.Failover) {
 	if f.Kind() == ft.FailoverSwitchover && !arrivedWithoutReplica(p.View.Host(f.To), f) {
 		end = ft.EndSwapped
 	}
+	// The old host of an unprotected guest may have removed the metadata. It could then not tell that its copy is stale, and would run it.
+	if f.OutdatedGeneration > 0 && p.Record(f.Pair).ProtectionEnded() {
+		p.Propose(leader.Retirement(f.UUID, f.Generation-1, f.From))
+	}
 	p.endFailover(f, end, "")
 }
 

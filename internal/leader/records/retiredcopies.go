@@ -10,9 +10,10 @@ import (
 	"ftagent/internal/leader/reported"
 )
 
-// A guest that was unprotected when its host was lost has no metadata there. If the guest is then restored on another host, the
-// old host cannot tell that its copy is stale, and libvirt may even start that copy. So the leader gives the copy the metadata of
-// a primary from before the restore. Its host then asks for a lease, and stops and retires the copy like any other old primary.
+// A guest that was unprotected when its host was lost has no metadata there. If the guest is then restored on another host, or
+// started from an outdated replica, the old host cannot tell that its copy is stale, and libvirt may even start that copy. So the
+// leader gives the copy the metadata of an earlier primary. Its host then asks for a lease, and stops and retires the copy like any
+// other old primary.
 
 // MarkRetiredCopies asks the hosts of such copies to write those metadata.
 func (u *Updater) MarkRetiredCopies() {
@@ -32,7 +33,7 @@ func (u *Updater) MarkRetiredCopies() {
 }
 
 // needsMark reports whether the host of a retired copy without metadata has returned. A copy is marked only once, because ftctl
-// free may release it afterwards. It is left alone if the restored guest no longer exists.
+// free may release it afterwards. It is left alone if the guest that has replaced it no longer exists.
 func (u *Updater) needsMark(passed ledger.PassedOver) bool {
 	host := u.View.Host(passed.Unmarked)
 	if !reported.IsReporting(host) {

@@ -217,7 +217,7 @@ func RetireAbandonedCopies(s leader.State, v *ft.View, r wire.RestoreRequest) (e
 		return ledger.Entry{}, false
 	}
 	isOtherHost := func(host ft.HostID) bool { return host != r.Host }
-	return retirement(r.UUID, record.HighestGeneration), slices.ContainsFunc(stale.HostsWithCopies(record, domains), isOtherHost)
+	return leader.Retirement(r.UUID, record.HighestGeneration, ""), slices.ContainsFunc(stale.HostsWithCopies(record, domains), isOtherHost)
 }
 
 // givenUpForRestore returns the entry that ends an open failover because the guest is being restored instead.
@@ -252,8 +252,7 @@ func (c *Checker) protectForRestore(survey CopySurvey, r wire.RestoreRequest, pa
 	}
 	lastKnown := ft.LastKnownGuest{Host: primaryHost, Generation: record.HighestGeneration + 1, Settings: settings}
 	// The copies are retired first, so that the protection does not make them a reason to refuse a repeated request.
-	entries := []ledger.Entry{retirement(r.UUID, abandoned.HighestGeneration)}
-	entries[0].Retired.Unmarked = primaryHost
+	entries := []ledger.Entry{leader.Retirement(r.UUID, abandoned.HighestGeneration, primaryHost)}
 	entries = append(entries, c.State.Ledger.ExportProtect(record)...)
 	return append(entries, lastKnownEntry(pair, r.UUID, lastKnown)), nil
 }
@@ -275,15 +274,10 @@ func takeoverByRestore(now time.Time, record ft.FailoverRecord, issued int, r wi
 		lastKnown.Stopped = ft.StopShutOff
 	}
 	return []ledger.Entry{
-		retirement(r.UUID, begun.OutdatedGeneration),
+		leader.Retirement(r.UUID, begun.OutdatedGeneration, ""),
 		{Kind: ledger.EntryFailover, AuditInfo: ft.AuditInfo{By: r.By}, Failover: &begun},
 		lastKnownEntry(record.Pair, r.UUID, lastKnown),
 	}
-}
-
-// retirement returns the entry that retires a guest's copies up to a generation.
-func retirement(uuid string, upTo int) ledger.Entry {
-	return ledger.Entry{Kind: ledger.EntryObserved, Retired: &ledger.PassedOver{UUID: uuid, UpTo: upTo, Retired: upTo}}
 }
 
 // lastKnownEntry returns the entry that stores a guest's last known state.
