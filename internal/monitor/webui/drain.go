@@ -55,6 +55,18 @@ func (v *view) drainOf(h *ft.HostStatus) *drain {
 	return d
 }
 
+// hostState is the template data for the words that follow a host's name.
+type hostState struct {
+	*ft.HostStatus
+	IsEmpty bool // IsEmpty is true if the host's drain is complete.
+}
+
+// StateOf returns the state of a host.
+func (v *view) StateOf(h *ft.HostStatus) hostState {
+	d := v.drainOf(h)
+	return hostState{HostStatus: h, IsEmpty: d != nil && d.Left == ""}
+}
+
 // returnOffers returns the action that brings back the guests that prefer a host, if there are any and the host accepts them.
 func returnOffers(s *ft.Status, h *ft.HostStatus) []offer {
 	isAway := func(g *ft.GuestStatus) bool {

@@ -59,3 +59,15 @@ func TestTheCancelButtonsSayWhatBecomesOfAClosedHost(t *testing.T) {
 		})
 	}
 }
+
+func TestAHostWhoseDrainHasFinishedIsEmpty(t *testing.T) {
+	d := newTestActions(t, wire.AccessOperator)
+	drainHost := func(s *ft.Status) { s.HostsByName()["host-1"].Draining = true }
+	for _, view := range []string{"", "?tab=hosts", "?host=host-1"} {
+		d.edit = drainHost
+		wantAll(t, d.view(view), "<b>draining</b>")
+		d.edit = func(s *ft.Status) { drainHost(s); moveAllOff(s) }
+		wantAll(t, d.view(view), "<b>empty</b>")
+		wantNone(t, d.view(view), "<b>draining</b>")
+	}
+}
