@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/monitor/summary"
 )
 
 const (
@@ -79,7 +81,7 @@ func (a *app) audit(ctx context.Context, c Cluster, o auditOptions) error {
 		case err != nil && (first || !ft.HasCode(err, ft.FaultUnavailable)):
 			return err
 		case err == nil:
-			if err := a.printAudit(response, o, printedAt, warned, first); err != nil {
+			if err := a.printAudit(response, o, namesByUUID(ctx, c), printedAt, warned, first); err != nil {
 				return err
 			}
 			if len(response.Missing) == 0 {
@@ -106,9 +108,23 @@ func (a *app) audit(ctx context.Context, c Cluster, o auditOptions) error {
 	}
 }
 
+// namesByUUID returns a function that finds the name of the guest with a UUID. It reads the status at its first call.
+func namesByUUID(ctx context.Context, c Cluster) func(uuid string) string {
+	status := sync.OnceValue(func() *ft.Status {
+		s, _ := c.Status(ctx) // Without the status, the UUID is shown.
+		return &s
+	})
+	return func(uuid string) string {
+		if found := summary.Find(status(), uuid); len(found) > 0 {
+			return found[0].Name
+		}
+		return ""
+	}
+}
+
 // printAudit prints the new records of one response. printedAt holds the IDs of the records that have been printed, and is
 // updated. It warns once about each host that did not respond, and tracks these hosts in warned.
-func (a *app) printAudit(response wire.Audit, o auditOptions, printedAt map[string]time.Time, warned map[ft.HostID]bool, isFirstPoll bool) error {
+func (a *app) printAudit(response wire.Audit, o auditOptions, nameOf func(string) string, printedAt map[string]time.Time, warned map[ft.HostID]bool, isFirstPoll bool) error {
 	if response.More && isFirstPoll {
 		a.Warn("only the newest records are shown; for older ones, use --since, or read audit.jsonl on the hosts")
 	}
@@ -125,7 +141,7 @@ func (a *app) printAudit(response wire.Audit, o auditOptions, printedAt map[stri
 			continue
 		}
 		printedAt[r.ID] = time.Now()
-		if err := a.Stream(r, func(p *ui.Page) { p.AuditedRequest(r) }); err != nil {
+		if err := a.Stream(r, func(p *ui.Page) { p.AuditedRequest(r, nameOf) }); err != nil {
 			return err
 		}
 	}

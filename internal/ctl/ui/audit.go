@@ -15,8 +15,8 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// AuditedRequest prints one record of the audit log as a line.
-func (p *Page) AuditedRequest(r wire.AuditedRequest) {
+// AuditedRequest prints one record of the audit log as a line. nameOf returns the name of the guest with a UUID, or an empty string.
+func (p *Page) AuditedRequest(r wire.AuditedRequest, nameOf func(uuid string) string) {
 	if r.Skipped > 0 {
 		p.Linef("%s  … %s before this were not recorded, because there were too many", r.At.Local().Format(time.DateTime), phrase.CountOf(r.Skipped, "refused request", "refused requests"))
 	}
@@ -29,7 +29,7 @@ func (p *Page) AuditedRequest(r wire.AuditedRequest) {
 	}
 	what := r.What
 	if !p.wide && r.Host != "" { // Records without a host come from the leader, and are already readable text.
-		what = readableRequest(what)
+		what = readableRequest(what, nameOf)
 	}
 	if r.Reason != "" {
 		what += " (" + text.Verbatim(r.Reason) + ")"
@@ -51,14 +51,22 @@ var (
 const requestMax = 100
 
 // readableRequest shortens a recorded request for display. Guests appear by name without a key, JSON values become KEY=VALUE
-// words, and the result is truncated to requestMax.
-func readableRequest(recorded string) string {
+// words, and the result is truncated to requestMax. A request that has only the UUID of its guest gets the name from nameOf.
+func readableRequest(recorded string, nameOf func(uuid string) string) string {
 	var words []string
+	var uuid string
+	hasName := false
 	for rest := recordedSwitch.ReplaceAllString(recorded, "switch $1"); rest != ""; {
 		m := recordedWord.FindStringSubmatch(rest)
 		key := m[1]
 		word := m[2]
 		end := len(m[0])
+		switch key {
+		case "uuid":
+			uuid = word
+		case "pair", "guest":
+			hasName = true
+		}
 		var value any
 		d := json.NewDecoder(strings.NewReader(rest[end-len(word):]))
 		d.UseNumber()
@@ -69,6 +77,13 @@ func readableRequest(recorded string) string {
 			words = append(words, keyValueWords(key, word)...)
 		}
 		rest = rest[end:]
+	}
+	if uuid != "" && !hasName {
+		guest := "uuid=" + uuid
+		if name := nameOf(uuid); name != "" {
+			guest = text.Shell(name)
+		}
+		words = slices.Insert(words, min(1, len(words)), guest)
 	}
 	line := strings.Join(words, " ")
 	if len(line) > requestMax {

@@ -7,6 +7,7 @@ import (
 
 func TestARecordedRequestIsShownInWords(t *testing.T) {
 	many := `request replicas wishes=[` + strings.Repeat(`{"count":1,"pair":"web"},`, 19) + `{"cou…`
+	nameOf := func(uuid string) string { return map[string]string{"5ab0": "web"}[uuid] }
 	for recorded, want := range map[string]string{
 		`cordon host-f`:                                                                    `cordon host-f`,
 		`drain rack=fd1`:                                                                   `drain rack=fd1`,
@@ -19,12 +20,15 @@ func TestARecordedRequestIsShownInWords(t *testing.T) {
 		`make a plan leave={"check":true,"hosts":["host-e"]}`:                              `make a plan leave check=true hosts=host-e`,
 		`maintain maintenance={"count":1,"each":"./a b.sh"}`:                               `maintain`,
 		many: `request replicas …`,
+		// The request has only the guest's UUID.
+		`point archive=far uuid=5ab0 keep_s=3600 hold=3`: `point web archive=far keep_s=3600 hold=3`,
+		`point archive=far uuid=dead check=true`:         `point uuid=dead archive=far check=true`,
 		// What somebody has typed stays as it is.
 		`cordon "a pair=b uuid=c"`:           `cordon "a pair=b uuid=c"`,
 		`failover pair=web to=[x force=true`: `failover web to=[x force=true`,
 		`failover pair="a switch=true"`:      `failover "a switch=true"`,
 	} {
-		if got := readableRequest(recorded); got != want {
+		if got := readableRequest(recorded, nameOf); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", recorded, got, want)
 		}
 	}
