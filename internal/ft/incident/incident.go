@@ -32,7 +32,8 @@ type Incident struct {
 // Open reports whether a host is still lost, or a guest is not protected again.
 func (in *Incident) Open() bool { return in.Ended.IsZero() }
 
-// Step is one line of an incident's timeline. It covers all hosts or guests to which the same thing has happened.
+// Step is one line of an incident's timeline. It covers all hosts or guests to which the same thing has happened. Hosts that
+// return more than 30 s apart have separate steps.
 type Step struct {
 	// `lost`, `fenced`, `restarted`, `protected`, `unprotected` (an operator has ended the protection or deleted the guest), `back`
 	// or `forgotten`.

@@ -86,6 +86,16 @@ func TestOf(t *testing.T) {
 			want:   []string{"loss of a, open false, events [1 2]", "0 a is lost", "10 a is online again", "loss of a, open true, events [3]", "20 a is lost", "a is offline"},
 		},
 		{
+			name: "hosts return at different times, one of them before there is a leader",
+			events: []ft.Event{
+				at(0, lost("a")), at(0, lost("b")), at(0, lost("c")), at(0, lost("d")), at(120, back("a")), at(125, back("b")),
+				at(126, ft.Event{Kind: ft.EventPair, Host: "c", Presence: ft.PresenceBack, Since: start.Add(time.Minute)}), at(180, back("d")),
+			},
+			want: []string{
+				"loss of a, b, c, d, open false, events [1 2 3 4 5 6 7 8]", "0 a, b, c, d are lost", "60 c is online again", "125 a, b are online again", "180 d is online again",
+			},
+		},
+		{
 			name: "an operator gives up",
 			events: []ft.Event{
 				at(0, lost("a", db)),

@@ -23,6 +23,7 @@ func (t *tracker) result() Incident {
 	}
 	in.Events = slices.DeleteFunc(slices.Sorted(maps.Keys(t.covered)), func(seq uint64) bool { return !t.covered[seq] })
 	in.NotRestarted, in.Degraded = t.waitingGuests()
+	in.Timeline = append(in.Timeline, t.returnSteps()...)
 	for i := range in.Timeline {
 		s := &in.Timeline[i]
 		if s.Kind == Lost {

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// sameFailure is the longest time between the losses of two hosts that belong to one incident.
+	// sameFailure is the longest time between the losses of two hosts that belong to one incident, and between the returns
+	// of hosts that share a step.
 	sameFailure = 30 * time.Second
 	// NoticedWithin is how much earlier than the loss of a host its effects can be in the event log. A replica is outdated, and a
 	// failover can end, before the leader has recorded the loss.
@@ -26,6 +27,7 @@ type tracker struct {
 	awaited   map[string]ft.AffectedGuest // by pair: the guests that are not protected again
 	recovered map[string]time.Time        // by pair: when the other guests were protected again
 	restarted map[string]bool             // by pair
+	returns   []Step                      // one for each host that is online again
 	shutOff   []string                    // the guests that got their replicas again while they were shut off
 	covered   map[uint64]bool             // the numbers of the events that the timeline summarises
 }
@@ -138,7 +140,27 @@ func (t *tracker) add(e ft.Event) {
 func (t *tracker) endOutage(kind StepKind, e ft.Event) {
 	t.Offline = slices.DeleteFunc(t.Offline, func(h ft.HostID) bool { return h == e.Host })
 	t.covered[e.Seq] = e.Kind != ft.EventOperator
+	if kind == Back {
+		t.returns = append(t.returns, Step{Kind: Back, At: cmp.Or(e.Since, e.At), Hosts: []ft.HostID{e.Host}})
+		return
+	}
 	t.step(kind, e, e.Host, "")
+}
+
+// returnSteps returns one step for each set of hosts that were online again at about the same time.
+func (t *tracker) returnSteps() (steps []Step) {
+	slices.SortStableFunc(t.returns, func(a, b Step) int { return a.At.Compare(b.At) })
+	var firstAt time.Time
+	for _, host := range t.returns {
+		if len(steps) == 0 || host.At.Sub(firstAt) > sameFailure {
+			firstAt = host.At
+			steps = append(steps, Step{Kind: Back})
+		}
+		last := &steps[len(steps)-1]
+		last.At = host.At
+		last.Hosts = append(last.Hosts, host.Hosts...)
+	}
+	return steps
 }
 
 func (t *tracker) endWait(kind StepKind, e ft.Event, guest ft.AffectedGuest) {

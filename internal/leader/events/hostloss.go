@@ -19,7 +19,7 @@ func OfLoss(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.HostView, what
 	recordedBoot := l.Uptime.Hosts[host.Host].Boot
 	isReturning := recordedBoot != "" && host.Boot.ID != recordedBoot
 	if !host.Known || isReturning {
-		e.Affected = withRemembered(e.Affected, l.Uptime, host.Host)
+		e.Affected = withRemembered(withoutLaterStarts(e.Affected, l, host.Host), l.Uptime, host.Host)
 		if lastHeard := l.Uptime.LastHeard(host.Host); !lastHeard.IsZero() && now.Sub(lastHeard) > uptime.CurrentFor {
 			e.Since = lastHeard
 		}
@@ -32,6 +32,24 @@ func OfLoss(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.HostView, what
 	}
 	e.Text = fmt.Sprintf("%s %s%s", host.Host, what, incident.DescribeAffected(e.Affected))
 	return e
+}
+
+// withoutLaterStarts corrects the guests that were stopped when the record last saw a host. Its report and the rest of the ledger may
+// already show what has happened since its boot.
+func withoutLaterStarts(affected []ft.AffectedGuest, l *ledger.Ledger, host ft.HostID) []ft.AffectedGuest {
+	for _, old := range l.Uptime.Guests {
+		if old.Host != host || old.Current.State != uptime.Stopped {
+			continue
+		}
+		if stop := l.FailoverRecord(old.Pair).LastKnown.Stopped; stop == ft.StopPaused || stop == ft.StopSuspended { // It had a process.
+			continue
+		}
+		affected = slices.DeleteFunc(affected, func(g ft.AffectedGuest) bool { return g.Pair == old.Pair && (g.Pair != "" || g.Guest == old.Name) })
+		if old.Pair != "" {
+			affected = append(affected, ft.AffectedGuest{Guest: old.Name, Pair: old.Pair, Off: true})
+		}
+	}
+	return affected
 }
 
 // withRemembered adds the guests that the record last saw on a host, and the replicated pairs whose secondaries it saw there.

@@ -34,7 +34,8 @@ func OfPresence(now time.Time, l *ledger.Ledger, v *ft.View) (all []ft.Event) {
 	for i := range v.Hosts {
 		host := &v.Hosts[i]
 		if host.State == ft.StateAlive && lost[host.Host] {
-			all = append(all, ft.Event{Kind: ft.EventPair, Host: host.Host, Presence: ft.PresenceBack, Text: fmt.Sprintf("%s is online again", host.Host)})
+			text := fmt.Sprintf("%s is online again", host.Host)
+			all = append(all, ft.Event{Kind: ft.EventPair, Host: host.Host, Presence: ft.PresenceBack, Since: unseenBoot(l, host.Host), Text: text})
 		}
 		if host.State != ft.StateDead || lost[host.Host] || l.Controls.Forgot(host.Host) {
 			continue
@@ -42,6 +43,22 @@ func OfPresence(now time.Time, l *ledger.Ledger, v *ft.View) (all []ft.Event) {
 		all = append(all, OfLoss(now, l, v, host, "is lost"))
 	}
 	return all
+}
+
+// unseenBoot returns when a lost host has booted again, if that was before any leader recorded its loss. Otherwise it returns the zero
+// time.
+func unseenBoot(l *ledger.Ledger, host ft.HostID) time.Time {
+	for _, e := range slices.Backward(l.Events) {
+		if e.Host != host || e.Presence != ft.PresenceLost {
+			continue
+		}
+		booted := l.Uptime.Hosts[host].Booted
+		if e.Since.IsZero() || booted.Before(e.Since) || booted.After(e.At) {
+			break
+		}
+		return booted
+	}
+	return time.Time{}
 }
 
 // guestsAffectedBy returns the guests that ran on a lost host or had a copy there. It uses both the host's last report and the
