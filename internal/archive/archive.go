@@ -168,7 +168,7 @@ func (a *Archive) writeStatus(report *wire.ArchiveReport, reportErr error) {
 
 // report builds the archive's periodic report to the leader.
 func (a *Archive) report() *wire.ArchiveReport {
-	r := &wire.ArchiveReport{EveryS: int64(a.site.ShortestEvery().Seconds()), Guests: map[string]ft.Archived{}}
+	r := &wire.ArchiveReport{EveryS: int64(a.site.ShortestEvery().Seconds()), Guests: map[string]ft.Archived{}, WaitsS: map[string][]int64{}}
 	if err := a.store.CheckSpace(); err != nil {
 		r.Problems = append(r.Problems, err.Error())
 	}
@@ -185,9 +185,12 @@ func (a *Archive) report() *wire.ArchiveReport {
 	}
 	usedBytes, needsPassphrase := uint64(0), a.site.Encrypt
 	for _, uuid := range slices.Sorted(maps.Keys(a.guestWorkers)) {
-		summary, problems := a.guestWorkers[uuid].report()
+		summary, waitsS, problems := a.guestWorkers[uuid].report()
 		summary.Rehearsal = RehearsalLog(a.guestWorkers[uuid].guest).Last()
 		r.Guests[uuid] = summary
+		if len(waitsS) > 0 {
+			r.WaitsS[uuid] = waitsS
+		}
 		r.Problems = append(r.Problems, problems...)
 		usedBytes += summary.Bytes
 		if summary.Points > 0 {

@@ -48,6 +48,7 @@ type workerState struct {
 	offeredAs     string // the guest's name in the catalog, or empty if it is not offered
 	name          string // the guest's name in the newest restore point
 	summary       ft.Archived
+	waitsS        []int64         // see ft.RecentPoints; it ends with the newest restore point in summary
 	damage        string          // a sentence about damaged restore points, or empty
 	unbootable    string          // why this machine cannot boot the newest restore point, or empty
 	progress      ft.PullProgress // the progress of the next restore point
@@ -141,7 +142,7 @@ func (w *guestWorker) recordRetirement(offered bool) {
 }
 
 // report returns the guest's part of the archive's report to the leader.
-func (w *guestWorker) report() (summary ft.Archived, problems []string) {
+func (w *guestWorker) report() (summary ft.Archived, waitsS []int64, problems []string) {
 	state := w.currentState()
 	summary = state.summary
 	summary.EveryS = int64(w.backupInterval().Seconds())
@@ -173,7 +174,7 @@ func (w *guestWorker) report() (summary ft.Archived, problems []string) {
 	if state.checkErr != nil {
 		problems = append(problems, fmt.Sprintf("the restore points of %s cannot be checked (%v)", w.name(), state.checkErr))
 	}
-	return summary, problems
+	return summary, state.waitsS, problems
 }
 
 // refreshSummary reads the guest's inventory and updates the summary of its restore points. A restore point with a time in the future
@@ -219,6 +220,7 @@ func (w *guestWorker) refreshSummary() (store.Inventory, error) {
 		}
 		state.name = name
 		state.summary = summary
+		state.waitsS = store.WaitsBefore(points, summary.LastNumber)
 		state.damage = damage
 		state.staysSeparate = lastingSeparation(points)
 		state.hasTPM = slices.ContainsFunc(points, store.Point.HasTPM)

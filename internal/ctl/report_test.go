@@ -94,3 +94,12 @@ func BenchmarkReport(b *testing.B) {
 		})
 	}
 }
+
+func TestAMonthBeforeTheRecordHasNoFigures(t *testing.T) {
+	c := newWithPast(8, 30, time.Date(2027, 2, 1, 0, 0, 0, 0, time.Local))
+	got := ftctl(t.Context(), c, "report", "--month", "2026-11")
+	_, afterRange, _ := strings.Cut(got.stdout, "\n")
+	if !strings.HasPrefix(afterRange, "Nothing is recorded for this time. The record begins at 2027-01-02") || strings.Count(afterRange, "\n") != 1 {
+		t.Errorf("got %+v, want only that nothing is recorded", got)
+	}
+}

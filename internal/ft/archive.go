@@ -54,7 +54,23 @@ type Archive struct {
 	// RecoveryInstances lists the restored guests on the archive that are connected to their networks. Omitted if there are
 	// none.
 	RecoveryInstances []RecoveryInstance `json:"twins,omitempty"`
+	// Recent has the newest restore points of each guest, by UUID, including guests that are no longer backed up. Only the leader
+	// that has received the report knows them, because the next report repeats them.
+	Recent map[string]RecentPoints `json:"-"`
 }
+
+// RecentPoints says when the newest restore points of a guest were taken on one archive.
+type RecentPoints struct {
+	Newest time.Time // Newest is the time of the newest restore point, by the leader's clock.
+	Number int       // Number is its number, or 0 if the archive does not report it.
+	// WaitsS has the seconds between restore points with consecutive numbers, beginning with the wait for the newest one. It has at
+	// most RecentWaitsMax items.
+	WaitsS []int64
+}
+
+// RecentWaitsMax limits RecentPoints.WaitsS. The times of all restore points are known unless a guest gets more than this many
+// between two reports that reach a leader.
+const RecentWaitsMax = 32
 
 // AwaitsPassphraseCopy reports whether an operator has yet to confirm having a copy of the archive's current passphrase.
 func (a Archive) AwaitsPassphraseCopy() bool {

@@ -16,6 +16,10 @@ const reportRowsMax = 30
 // Report prints the output of ftctl report.
 func (p *Page) Report(r *published.Report) {
 	p.Linef("%s", report.Range(r))
+	if len(r.Guests) == 0 {
+		p.sentences(0, "", report.Caveat(r))
+		return
+	}
 	p.items([]string{
 		fmt.Sprintf("GUESTS %d", r.Total.Guests),
 		"AVAILABLE " + report.Percent(r.Total.Uptime),
@@ -23,9 +27,6 @@ func (p *Page) Report(r *published.Report) {
 		p.paint(styleIfAny(styleWarn, r.Total.WithoutBackups), fmt.Sprintf("WITHOUT BACKUPS %d", r.Total.WithoutBackups)),
 	})
 	p.sentences(0, "", report.Caveat(r))
-	if len(r.Guests) == 0 {
-		return
-	}
 	guests, more := firstRows(p, r.Guests, reportRowsMax)
 	p.reportedUptime(r, guests)
 	p.omittedRows(more, "guest")
@@ -90,7 +91,7 @@ func (p *Page) reportedBackups(r *published.Report, guests []published.ReportedG
 		if b.Ended { // The cluster does not know what the archive still stores.
 			stored = []string{"-", "-", "-"}
 		}
-		table.row(append([]string{name, b.Archive, strconv.FormatInt(b.Taken, 10), strconv.FormatInt(b.Missed, 10), report.Length(b.LongestGapS)}, stored...)...)
+		table.row(append([]string{name, b.Archive, strconv.FormatInt(b.Taken, 10), report.Missed(b.BackupCount), report.LongestGap(b.BackupCount)}, stored...)...)
 	}
 	for i := range guests {
 		for _, b := range guests[i].Backups {

@@ -5,8 +5,10 @@ import "time"
 // Account is what the record says about one guest in a range of time.
 type Account struct {
 	Identity
-	// The guest is deleted now, or its host is forgotten.
+	// The guest is deleted now, or its host is forgotten. A guest that has joined a replicated pair exists as long as the pair does.
 	Deleted bool `json:"deleted,omitempty"`
+	// The guest has no time of its own now, because it is deleted or part of a replicated pair.
+	IsAbsent bool `json:"absent,omitempty"`
 	// The beginning of the range, or the time at which the guest was first recorded if that is later.
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"` // the end of the range, or the present if that is earlier
@@ -53,7 +55,7 @@ func (r Record) Read(from, to, now time.Time) []Account {
 // Account returns the account of one of the record's guests.
 func (r Record) Account(g *Guest, from, to, now time.Time) Account {
 	now = wholeSecond(now)
-	a := Account{Identity: g.Identity, Deleted: g.Current.State == Absent, Periods: make([]Period, 0, len(g.Periods)+1)}
+	a := Account{Identity: g.Identity, Deleted: r.isDeleted(g), IsAbsent: g.Current.State == Absent, Periods: make([]Period, 0, len(g.Periods)+1)}
 	a.From = later(wholeSecond(from), g.Began)
 	a.To = later(a.From, earlier(wholeSecond(to), now))
 	a.ProtectedS = seconds(a.From, a.To)
@@ -74,6 +76,14 @@ func (r Record) Account(g *Guest, from, to, now time.Time) Account {
 		}
 	}
 	return a
+}
+
+func (r Record) isDeleted(g *Guest) bool {
+	if g.Current.State != Absent {
+		return false
+	}
+	pair := r.Guest(PairID(g.Joined))
+	return pair == nil || pair.Current.State == Absent
 }
 
 // NoLeader is the cause of a period that is unknown because no leader kept the record.

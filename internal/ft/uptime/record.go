@@ -60,6 +60,8 @@ type Identity struct {
 	Host  ft.HostID `json:"host,omitempty"`  // The host on which the guest was last seen. Omitted if unknown.
 	// The host on which the secondary of a replicated pair was last seen. Omitted for other guests.
 	Secondary ft.HostID `json:"secondary,omitempty"`
+	// The replicated pair that the guest has joined at the beginning of its last period `absent`. Omitted if it was deleted instead.
+	Joined string `json:"joined,omitempty"`
 }
 
 // Guest is the record of one guest. From Began on, the guest was running and protected whenever no period says otherwise.
@@ -95,14 +97,16 @@ func (s State) Runs() bool { return s == Protected || s == Unprotected }
 // Period is a time during which a guest had one state. Times are in whole seconds, by the leaders' clocks.
 type Period struct {
 	// `protected`; `unprotected`: it ran without protection, or was degraded; `stopped`: it was shut off or paused on purpose;
-	// `down`: it should have run but did not; `unknown`: no leader knew; `absent`: it was deleted, or its host was forgotten.
+	// `down`: it should have run but did not; `unknown`: no leader knew; `absent`: it was deleted or part of a replicated pair, or
+	// its host was forgotten.
 	State State     `json:"state"`
 	From  time.Time `json:"from"`            // when the period began
 	To    time.Time `json:"to,omitzero"`     // When the period ended. Omitted while it lasts.
 	Cause string    `json:"cause,omitempty"` // Why the guest had this state, in a few words. Omitted if there is nothing to say.
 	// No leader saw the period begin or end, so the times are bounds: the period has lasted at most this long.
 	Bounded bool `json:"bounded,omitempty"`
-	// The guest came back from an outdated replica, from a restore point or by a forced failover, so it may have lost writes.
+	// The guest may have lost writes. It came back from an outdated replica, from a restore point, by a forced failover, or by the
+	// failover of a replicated pair.
 	DataLost bool `json:"data_lost,omitempty"`
 	// The number of periods that this one summarises, because the guest had too many. Periods of other states may lie between
 	// them. Omitted for a single period.
@@ -144,10 +148,13 @@ func (r Record) index(id string) (int, bool) {
 // IDOf returns the ID under which a guest is recorded. It is empty if no host has reported the guest's UUID.
 func IDOf(g *ft.GuestStatus) string {
 	if g.Kind == ft.MechanismReplicated.String() {
-		return "pair:" + g.Pair
+		return PairID(g.Pair)
 	}
 	return g.UUID
 }
+
+// PairID returns the ID under which a replicated pair is recorded.
+func PairID(pair string) string { return "pair:" + pair }
 
 func seconds(from, to time.Time) int64 { return max(0, to.Unix()-from.Unix()) }
 

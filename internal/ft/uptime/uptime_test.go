@@ -151,14 +151,51 @@ func TestBackupsAreCounted(t *testing.T) {
 	}
 }
 
-func TestRestorePointsBetweenTwoReportsAreCounted(t *testing.T) {
+func TestRestorePointsOfUnknownTimesMakeUpForNoMissedOne(t *testing.T) {
 	r := Record{}.begins("web", Protected, 0).with("web", 0, Change{Backups: []Seen{{Archive: "far", EveryS: 3600}}})
 	for _, s := range []Seen{{Newest: at(time.Hour), Number: 3}, {Newest: at(time.Hour), Number: 4}, {Newest: at(time.Hour), Number: 4}, {Newest: at(5 * time.Hour), Number: 8}} {
 		s.Archive, s.EveryS = "far", 3600
 		r = r.with("web", s.Newest.Sub(start), Change{Backups: []Seen{s}})
 	}
-	if got := r.read(0, day, 5*time.Hour).Backups[0]; got != (BackupAccount{Archive: "far", Taken: 8, LongestGapS: 3600}) {
-		t.Errorf("got %+v, want 8 taken and none missed", got)
+	if got := r.read(0, day, 5*time.Hour).Backups[0]; got != (BackupAccount{Archive: "far", Taken: 8, Missed: 3, LongestGapS: 4 * 3600, Bounded: true}) {
+		t.Errorf("got %+v, want 8 taken and at most 3 missed", got)
+	}
+}
+
+// reported returns the record after an archive has reported the newest restore points of web.
+func (r Record) reported(now time.Duration, recent ft.RecentPoints) Record {
+	return r.with("web", now, Change{Backups: r.Guest("web").UncountedPoints("far", recent)})
+}
+
+func TestARestorePointIsCountedOnce(t *testing.T) {
+	const hourS = 3600
+	r := Record{}.begins("web", Protected, 0).with("web", 0, Change{Backups: []Seen{{Archive: "far", EveryS: hourS}}})
+	for _, tt := range []struct {
+		name   string
+		recent ft.RecentPoints
+		taken  int64
+	}{
+		{"from before the record began", ft.RecentPoints{Newest: at(-time.Hour), Number: 500, WaitsS: []int64{hourS, hourS}}, 0},
+		{"the next one", ft.RecentPoints{Newest: at(time.Hour), Number: 501, WaitsS: []int64{2 * hourS, hourS}}, 1},
+		{"by a leader whose clock is ahead", ft.RecentPoints{Newest: at(time.Hour + time.Minute), Number: 501, WaitsS: []int64{2 * hourS}}, 1},
+		{"two more", ft.RecentPoints{Newest: at(2*time.Hour + time.Minute), Number: 503, WaitsS: []int64{0, hourS}}, 3},
+		{"the newest is damaged", ft.RecentPoints{Newest: at(2 * time.Hour), Number: 502, WaitsS: []int64{hourS}}, 3},
+		{"all were deleted", ft.RecentPoints{Newest: at(4 * time.Hour), Number: 2, WaitsS: []int64{hourS}}, 5},
+	} {
+		r = r.reported(4*time.Hour, tt.recent)
+		if got := r.read(0, day, 4*time.Hour).Backups[0].Taken; got != tt.taken {
+			t.Errorf("%s: got %d, want %d", tt.name, got, tt.taken)
+		}
+	}
+}
+
+func TestTheTimeBetweenTwoProtectionsMissesNoBackup(t *testing.T) {
+	r := Record{}.begins("web", Protected, 0).with("web", 0, Change{Backups: []Seen{{Archive: "far", EveryS: 3600}}})
+	r = r.with("web", 3*time.Hour, Change{Backups: []Seen{{Archive: "far"}}})
+	r = r.with("web", day, Change{Backups: []Seen{{Archive: "far", EveryS: 3600}}})
+	r = r.reported(day+time.Hour, ft.RecentPoints{Newest: at(day + time.Hour), Number: 4, WaitsS: []int64{22 * 3600, 3600, 3600}})
+	if got := r.read(0, 2*day, day+time.Hour).Backups[0]; got != (BackupAccount{Archive: "far", Taken: 4, LongestGapS: 3600}) {
+		t.Errorf("got %+v, want 4 taken and none missed", got)
 	}
 }
 
@@ -187,5 +224,15 @@ func BenchmarkReadAYearOf2000Guests(b *testing.B) {
 	r.Guests = slices.Repeat(r.Guests, 2000)
 	for b.Loop() {
 		r.Read(at(35*day), at(400*day), at(400*day))
+	}
+}
+
+func TestARestorePointOfUnknownTimeMayHaveEndedAnEarlierWait(t *testing.T) {
+	r := Record{}.begins("web", Protected, 0).with("web", 0, Change{Backups: []Seen{{Archive: "far", EveryS: 3600}}})
+	r = r.reported(time.Hour, ft.RecentPoints{Newest: at(time.Hour), Number: 1})
+	r = r.with("web", 4*time.Hour, Change{Backups: []Seen{{Archive: "far"}}})
+	r = r.reported(day, ft.RecentPoints{Newest: at(day), Number: 3})
+	if got := r.read(0, day, day).Backups[0]; got != (BackupAccount{Archive: "far", Taken: 3, Missed: 2, LongestGapS: 3 * 3600, Bounded: true}) {
+		t.Errorf("got %+v, want 3 taken and at most 2 missed", got)
 	}
 }

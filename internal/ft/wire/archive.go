@@ -37,6 +37,8 @@ type ArchiveReport struct {
 	EveryS   int64                  `json:"every_s"`
 	Problems []string               `json:"problems,omitempty"`
 	Guests   map[string]ft.Archived `json:"guests,omitempty"` // by UUID
+	// WaitsS has ft.RecentPoints.WaitsS by UUID. It ends with the restore point that Guests has as the newest.
+	WaitsS map[string][]int64 `json:"waits_s,omitempty"`
 	// Names lists the most recent name of each guest that has restore points.
 	Names []string         `json:"names,omitempty"`
 	Space *ft.ArchiveSpace `json:"room,omitempty"`

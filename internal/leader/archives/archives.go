@@ -112,8 +112,8 @@ func replicasInSync(guest *ft.GuestStatus, v *ft.View, l *ledger.Ledger) (hosts 
 	return hosts
 }
 
-// WithReport returns an archive's record, updated with its report. It keeps only data about the guests in the archive's
-// catalog, and converts the archive's times to the leader's clock.
+// WithReport returns an archive's record, updated with its report. Apart from Recent, which is not stored, it keeps only data about
+// the guests in the archive's catalog. It converts the archive's times to the leader's clock.
 func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog []wire.CatalogGuest) ft.Archive {
 	archive.Heard = now
 	archive.Problems = nil
@@ -130,6 +130,13 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 		archive.Problems = append(archive.Problems, shortLine(problem))
 	}
 	toLeaderClock := func(t time.Time) time.Time { return now.Add(-max(r.Now.Sub(t), 0)).Round(time.Second) }
+	archive.Recent = map[string]ft.RecentPoints{}
+	for uuid, reported := range r.Guests {
+		if !reported.Last.IsZero() {
+			number := min(max(0, reported.LastNumber), math.MaxInt32)
+			archive.Recent[uuid] = ft.RecentPoints{Newest: toLeaderClock(reported.Last), Number: number, WaitsS: plausibleWaits(r.WaitsS[uuid])}
+		}
+	}
 	keptOutcome := func(b *ft.TestBootOutcome) *ft.TestBootOutcome {
 		if b == nil {
 			return nil
@@ -149,14 +156,21 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 		if reported.EveryS > archive.EveryS {
 			kept.EveryS = min(reported.EveryS, int64(archiveIntervalMax.Seconds()))
 		}
-		if !reported.Last.IsZero() {
-			kept.Last, kept.LastNumber = toLeaderClock(reported.Last), min(max(0, reported.LastNumber), math.MaxInt32)
-		}
+		kept.Last, kept.LastNumber = archive.Recent[g.UUID].Newest, archive.Recent[g.UUID].Number
 		kept.TestBoot = keptOutcome(reported.TestBoot)
 		kept.Rehearsal = keptOutcome(reported.Rehearsal)
 		archive.Guests[g.UUID] = kept
 	}
 	return archive
+}
+
+// plausibleWaits returns the waits that an archive has reported, up to the first one that cannot be right.
+func plausibleWaits(waitsS []int64) []int64 {
+	waitsS = waitsS[:min(len(waitsS), ft.RecentWaitsMax)]
+	if i := slices.IndexFunc(waitsS, func(s int64) bool { return s < 0 || s > math.MaxInt32 }); i >= 0 {
+		return waitsS[:i]
+	}
+	return waitsS
 }
 
 func wrongClockText(ahead time.Duration) string {

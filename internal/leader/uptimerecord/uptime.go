@@ -17,10 +17,8 @@ import (
 )
 
 // This file compares the status with the ledger's record of the guests (package uptime), and returns the differences. It needs no
-// memory of its own, so a new leader continues where the last one has stopped. uptimeguest.go has the rules for one guest.
-
-// backupsRecordedEvery is the minimum time between two entries that have nothing but backups.
-const backupsRecordedEvery = 5 * time.Second
+// memory of its own, so a new leader continues where the last one has stopped. uptimeguest.go has the rules for one guest, and
+// backups.go those for its backups.
 
 // recorder holds the state of one call of Update.
 type recorder struct {
@@ -30,6 +28,7 @@ type recorder struct {
 	hosts  map[ft.HostID]uptime.Host // the hosts' records, including the changes of this call
 	update uptime.Update
 	events []ft.Event
+	points int // the number of restore points in update
 }
 
 // Update returns the entry that brings the record of the guests up to date, and whether one is due.
@@ -134,7 +133,7 @@ func wasRecordedAsLost(events []ft.Event, host ft.HostID, since time.Time) bool 
 
 // compareGuests finds the guests that have changed, and reports whether anything but their backups has.
 func (r *recorder) compareGuests() (hasChanges bool) {
-	shown := r.shownGuests()
+	shown, replicatedPairs := r.shownGuests(), r.replicatedPairs()
 	add := func(old *uptime.Guest, c uptime.Change) {
 		hasChanged := old == nil || old.Identity != c.Identity || len(c.Begun) > 0
 		hasChanged = hasChanged || c.DataLost && !old.Current.DataLost
@@ -148,17 +147,24 @@ func (r *recorder) compareGuests() (hasChanges bool) {
 		case g != nil:
 			add(old, r.changeOf(old, g))
 			delete(shown, old.ID)
-		case old.Current.State == uptime.Absent:
-		case old.Pair != "" && !r.isHeard(old.Host) && !r.IsForgotten(old.Host):
+		case r.isUnreportedPair(old):
 			add(old, r.changeOf(old, &ft.GuestStatus{Name: old.Name, Pair: old.Pair, State: ft.ServiceUnknown}))
 		default:
-			add(old, uptime.Change{Identity: old.Identity, Begun: []uptime.Period{{State: uptime.Absent, From: r.Now}}, Backups: endedBackups(old, nil)})
+			add(old, r.absenceOf(old, replicatedPairs[old.ID]))
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(shown)) {
 		add(nil, r.firstChangeOf(id, shown[id]))
 	}
 	return hasChanges
+}
+
+// isUnreportedPair reports whether a guest in a pair may be missing from the status only because its host does not report.
+func (r *recorder) isUnreportedPair(old *uptime.Guest) bool {
+	if old.Pair == "" || old.Current.State == uptime.Absent {
+		return false
+	}
+	return !r.isHeard(old.Host) && !r.IsForgotten(old.Host)
 }
 
 // shownGuests returns the guests of the status by their IDs in the record. A guest that is listed twice counts as running if either does.
@@ -178,30 +184,28 @@ func (r *recorder) shownGuests() map[string]*ft.GuestStatus {
 	return shown
 }
 
-// backupsOf returns what the record of a guest, which may be nil, is missing about its backups.
-func (r *recorder) backupsOf(old *uptime.Guest, g *ft.GuestStatus) (news []uptime.Seen) {
-	for _, archived := range g.Archived {
-		seen := uptime.Seen{Archive: archived.Archive, EveryS: archived.EveryS, Newest: archived.Last, Number: archived.LastNumber}
-		if i := slices.IndexFunc(r.status.Archives, func(a ft.Archive) bool { return a.Name == archived.Archive }); i >= 0 {
-			seen.EveryS = cmp.Or(seen.EveryS, r.status.Archives[i].EveryS)
-		}
-		if seen.EveryS > 0 && seen.IsNews(old) {
-			news = append(news, seen)
+// replicatedPairs returns the name of the replicated pair of each guest that is in one, by the guest's UUID.
+func (r *recorder) replicatedPairs() map[string]string {
+	pairs := map[string]string{}
+	for i := range r.View.Hosts {
+		guests := r.View.Hosts[i].Guests
+		for j := range guests {
+			if g := &guests[j]; g.Pair != nil && g.Pair.Mechanism == ft.MechanismReplicated {
+				pairs[g.UUID] = g.Pair.Name
+			}
 		}
 	}
-	// While a guest is down or unknown, the status may omit its archives.
-	if old != nil && (g.State == ft.ServiceRunning || g.State.Rests()) {
-		news = append(news, endedBackups(old, g.Archived)...)
-	}
-	return news
+	return pairs
 }
 
-// endedBackups returns the news that a guest gets no more backups on the archives other than the given ones.
-func endedBackups(old *uptime.Guest, remaining []ft.Archived) (news []uptime.Seen) {
-	for _, b := range old.Backups {
-		if b.EveryS > 0 && !slices.ContainsFunc(remaining, func(a ft.Archived) bool { return a.Archive == b.Archive }) {
-			news = append(news, uptime.Seen{Archive: b.Archive})
-		}
+// absenceOf returns the change of a guest that the status does not list. joined is its replicated pair, or empty if it is in none.
+func (r *recorder) absenceOf(old *uptime.Guest, joined string) uptime.Change {
+	c := uptime.Change{Identity: old.Identity, Backups: append(r.uncountedPoints(old, nil), endedBackups(old, nil)...)}
+	if old.Current.State == uptime.Absent {
+		c.Joined = cmp.Or(joined, old.Joined)
+		return c
 	}
-	return news
+	c.Joined = joined
+	c.Begun = []uptime.Period{{State: uptime.Absent, From: r.Now}}
+	return c
 }

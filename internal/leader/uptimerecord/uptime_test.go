@@ -139,10 +139,14 @@ func TestAnOutageSaysWhetherDataWasLost(t *testing.T) {
 		failover ft.Failover
 		want     bool
 	}{
-		"current replica":  {ft.Failover{Copied: true, Lossless: true}, false},
-		"forced":           {ft.Failover{Copied: true}, true},
-		"outdated replica": {ft.Failover{OutdatedGeneration: 1}, true},
-		"restore point":    {ft.Failover{Restore: true}, true},
+		"current replica":            {ft.Failover{Copied: true, Lossless: true}, false},
+		"forced":                     {ft.Failover{Copied: true}, true},
+		"outdated replica":           {ft.Failover{OutdatedGeneration: 1}, true},
+		"replicated pair":            {ft.Failover{Replicated: true}, true},
+		"COLO":                       {ft.Failover{Lossless: true}, false},
+		"COLO, forced during a move": {ft.Failover{}, true},
+		"only shared disks":          {ft.Failover{Shared: true}, false},
+		"restore point":              {ft.Failover{Restore: true}, true},
 	} {
 		r, guest := newRecording(t), shopIs(ft.ServiceDown)
 		guest.Pair, guest.Protection = "shop", ft.ProtectionLevelProtected
@@ -222,5 +226,44 @@ func TestAJointRollbackThatWaitsForALostHostIsAnOutage(t *testing.T) {
 	r.shows(shopIs(ft.ServiceOff), other)
 	if got := r.ledger.Uptime.Read(r.began, r.now, r.now)[0]; got.DownS != 20 || got.StoppedS != 0 {
 		t.Errorf("got %+v, want 20 s down", got.Totals)
+	}
+}
+
+func TestAGuestThatJoinsAReplicatedPairIsNotDeleted(t *testing.T) {
+	r := newRecording(t)
+	isDeleted := func() bool { return r.ledger.Uptime.Account(r.ledger.Uptime.Guest("u"), r.began, r.now, r.now).Deleted }
+	pair := ft.GuestStatus{Name: "shop", UUID: "u", Pair: "db", Kind: ft.MechanismReplicated.String(), Host: "a", State: ft.ServiceRunning}
+	r.shows(shopIs(ft.ServiceRunning))
+	r.host.Guests = []ft.Guest{{UUID: "u", Pair: &ft.PairMetadata{Name: "db", Mechanism: ft.MechanismReplicated}}}
+	r.shows(pair)
+	if isDeleted() {
+		t.Error("the guest is deleted while it is in the pair")
+	}
+	r.host.Guests = nil
+	r.shows(shopIs(ft.ServiceRunning))
+	pair.UUID = "other"
+	r.shows(pair)
+	if !isDeleted() {
+		t.Error("the guest is not deleted, because a pair has the name of its former one")
+	}
+}
+
+func TestAnIncidentThatNoLeaderHasSeenSaysWhatWasOffAndWhenTheHostReturned(t *testing.T) {
+	r, stopped := newRecording(t), shopIs(ft.ServiceOff)
+	stopped.Pair = "shop"
+	r.shows(stopped, ft.GuestStatus{Name: "web", UUID: "w", Host: "a", State: ft.ServiceRunning})
+	r.now = r.now.Add(time.Hour)
+	r.hostIs(ft.StateAlive, "2")
+	r.host.Boot.Ago = 10 * time.Minute
+	booted := r.now.Add(-r.host.Boot.Ago)
+	// The guest has autostart, and the new leader has stored that it runs.
+	r.ledger.FailoverRecords = []ft.FailoverRecord{{Pair: "shop", Host: "a", LastKnown: ft.LastKnownGuest{Host: "a", Generation: 1}}}
+	r.shows()
+	timeline := incident.Of(r.ledger.Events)[0].Timeline
+	if want := "a was lost and has booted again, and ran web and had shop shut off"; timeline[0].Text != want {
+		t.Errorf("got %q, want %q", timeline[0].Text, want)
+	}
+	if back := timeline[1]; back.Kind != incident.Back || !back.At.Equal(booted) {
+		t.Errorf("got %+v, want the return at %v", back, booted)
 	}
 }

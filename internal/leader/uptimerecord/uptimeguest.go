@@ -43,7 +43,8 @@ func (p *periods) begin(next uptime.Period) {
 
 // firstChangeOf returns the change that adds a guest to the record.
 func (r *recorder) firstChangeOf(id string, g *ft.GuestStatus) uptime.Change {
-	c := uptime.Change{Identity: identityOf(uptime.Identity{ID: id}, g), Begun: []uptime.Period{r.periodOf(g)}, Backups: r.backupsOf(nil, g)}
+	blank := &uptime.Guest{Identity: uptime.Identity{ID: id}, Began: r.Now}
+	c := uptime.Change{Identity: identityOf(blank.Identity, g), Begun: []uptime.Period{r.periodOf(g)}, Backups: r.backupsOf(blank, g)}
 	if exposure, ok := r.State.Ledger.Compliance.Of(g.Pair); ok && r.record.Began.IsZero() {
 		exposure = exposure.At(r.Now)
 		c.Before = uptime.Totals{UnprotectedS: exposure.UnprotectedS, UnknownS: exposure.UnknownS}
@@ -56,7 +57,7 @@ func identityOf(old uptime.Identity, g *ft.GuestStatus) uptime.Identity {
 	if g.Host == "" && old.Name != "" {
 		return old
 	}
-	id := uptime.Identity{ID: old.ID, Name: g.Called(), Pair: g.Pair, Group: g.Group, Host: g.Host}
+	id := uptime.Identity{ID: old.ID, Name: g.Called(), Pair: g.Pair, Group: g.Group, Host: g.Host, Joined: old.Joined}
 	if g.Kind == ft.MechanismReplicated.String() {
 		id.Secondary = cmp.Or(g.Replica, old.Secondary)
 	}
@@ -296,6 +297,12 @@ func mayLoseData(f *ft.Failover) bool {
 	if f == nil {
 		return false
 	}
-	wasForced := f.Copied && !f.Lossless
-	return f.Restore || f.OutdatedGeneration > 0 || wasForced
+	if f.Restore || f.OutdatedGeneration > 0 {
+		return true
+	}
+	if f.Replicated { // Only the application knows what its secondary has received.
+		return true
+	}
+	keepsItsDisks := f.Shared && !f.Copied
+	return !f.Lossless && !keepsItsDisks
 }

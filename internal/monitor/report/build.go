@@ -37,10 +37,18 @@ func Build(request published.ReportRequest, record uptime.Record, status *ft.Sta
 	}
 	delete(byPair, "")
 	isListed := map[*ft.GuestStatus]bool{}
-	for _, account := range record.Read(from, to, now) {
+	accounts := record.Read(from, to, now)
+	recorded := make(map[string]*uptime.Account, len(accounts))
+	for i := range accounts {
+		recorded[accounts[i].ID] = &accounts[i]
+	}
+	for _, account := range accounts {
 		g := byID[account.ID]
-		if g == nil && !account.Deleted { // No host may have reported the guest's UUID to this leader.
+		if g == nil && !account.IsAbsent { // No host may have reported the guest's UUID to this leader.
 			g = byPair[account.Pair]
+		}
+		if !account.IsAbsent || recorded[uptime.PairID(account.Joined)] == nil {
+			account.Joined = ""
 		}
 		r.Guests = append(r.Guests, reportedGuest(account, g, now))
 		isListed[g] = true
@@ -53,13 +61,30 @@ func Build(request published.ReportRequest, record uptime.Record, status *ft.Sta
 	}
 	slices.SortStableFunc(r.Guests, worstFirst)
 	r.Total = totalOf(r.Guests)
+	r.Total.Guests -= countedTwice(recorded)
 	return r, nil
+}
+
+// countedTwice returns how many of the accounts, which are by ID, continue in another one. A replicated pair stands for the guests that
+// have joined it, until it ends and they are on their own again.
+func countedTwice(accounts map[string]*uptime.Account) int {
+	continued := map[string]bool{}
+	for _, guest := range accounts {
+		switch pair := accounts[uptime.PairID(guest.Joined)]; {
+		case pair == nil:
+		case guest.IsAbsent:
+			continued[guest.ID] = true
+		case pair.IsAbsent:
+			continued[pair.ID] = true
+		}
+	}
+	return len(continued)
 }
 
 // reportedGuest combines the record of a guest with its status, which is nil if the status does not list the guest.
 func reportedGuest(account uptime.Account, status *ft.GuestStatus, now time.Time) published.ReportedGuest {
 	g := published.ReportedGuest{
-		ID: account.ID, Name: account.Name, Deleted: account.Deleted && status == nil, From: account.From,
+		ID: account.ID, Name: account.Name, Deleted: account.Deleted && status == nil, PartOf: account.Joined, From: account.From,
 		Uptime: published.Uptime{
 			ProtectedS: account.ProtectedS, UnprotectedS: account.UnprotectedS, StoppedS: account.StoppedS,
 			DownS: account.DownS, UnknownS: account.UnknownS, Outages: account.Outages,
@@ -87,7 +112,7 @@ func reportedGuest(account uptime.Account, status *ft.GuestStatus, now time.Time
 	}
 	g.Backups = reportedBackups(account.Backups, archived, now)
 
-	if g.Deleted { // It needs neither protection nor backups any more.
+	if hasEnded(&g) { // It needs neither protection nor backups any more.
 		return g
 	}
 	neverProtected := g.UnprotectedS > 0 && g.ProtectedS == 0
@@ -98,6 +123,9 @@ func reportedGuest(account uptime.Account, status *ft.GuestStatus, now time.Time
 	g.WithoutBackups = gotNone || status != nil && count.Stored == 0
 	return g
 }
+
+// hasEnded reports whether a guest is deleted, or continues in the row of a replicated pair.
+func hasEnded(g *published.ReportedGuest) bool { return g.Deleted || g.PartOf != "" }
 
 // isProtected reports whether a guest is protected, or will be when it is started.
 func isProtected(g *ft.GuestStatus) bool {
@@ -120,7 +148,8 @@ func availablePercent(u published.Uptime) *float64 {
 func reportedBackups(recorded []uptime.BackupAccount, archived []ft.Archived, now time.Time) []published.ReportedBackups {
 	all := []published.ReportedBackups{}
 	for _, b := range recorded {
-		all = append(all, published.ReportedBackups{Archive: b.Archive, Ended: true, BackupCount: published.BackupCount{Taken: b.Taken, Missed: b.Missed, LongestGapS: b.LongestGapS}})
+		count := published.BackupCount{Taken: b.Taken, Missed: b.Missed, LongestGapS: b.LongestGapS, Bounded: b.Bounded}
+		all = append(all, published.ReportedBackups{Archive: b.Archive, Ended: true, BackupCount: count})
 	}
 	for _, a := range archived {
 		i := slices.IndexFunc(all, func(b published.ReportedBackups) bool { return b.Archive == a.Archive })
@@ -171,10 +200,10 @@ func bootCheck(boot *ft.TestBootOutcome) *published.ReportedCheck {
 	return &published.ReportedCheck{At: boot.At, Problem: boot.Error, Unconfirmed: boot.Result == wire.TestBootRan}
 }
 
-// worstFirst orders the guests of a report. Deleted guests come last, because nothing can be done about them.
+// worstFirst orders the guests of a report. Those that have ended come last, because nothing can be done about them.
 func worstFirst(a, b published.ReportedGuest) int {
 	return cmp.Or(
-		trueFirst(!a.Deleted, !b.Deleted),
+		trueFirst(!hasEnded(&a), !hasEnded(&b)),
 		trueFirst(a.WithoutProtection, b.WithoutProtection),
 		trueFirst(a.WithoutBackups, b.WithoutBackups),
 		cmp.Compare(b.DataLosses, a.DataLosses),
@@ -236,6 +265,7 @@ func backupTotal(all []published.ReportedBackups) (total published.BackupCount) 
 		total.Taken += b.Taken
 		total.Missed += b.Missed
 		total.LongestGapS = max(total.LongestGapS, b.LongestGapS)
+		total.Bounded = total.Bounded || b.Bounded
 		total.Stored += b.Stored
 		total.Encrypted += b.Encrypted
 		total.Held += b.Held

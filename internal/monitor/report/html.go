@@ -24,12 +24,15 @@ var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("report").Funcs(template.FuncMap{
 		"rangeOf": Range, "caveat": Caveat, "percent": Percent, "length": unbrokenLength, "warnings": Warnings, "remark": Remark, "outages": Outages,
 		"hasReplica": HasReplica, "share": Share, "check": Check, "time": Time, "zoned": zoned, "timeline": timeline, "count": phrase.Count,
+		"downtime": Downtime, "missed": Missed, "longestGap": func(b published.BackupCount) string { return unbroken(LongestGap(b)) },
 		"style": func() template.CSS { return template.CSS(Style) },
 		"named": func(name string, c *published.ReportedCheck) namedCheck { return namedCheck{name, c} },
 	}).Parse(source))
 })
 
-func unbrokenLength(seconds int64) string { return strings.ReplaceAll(Length(seconds), " ", "\u00a0") }
+func unbrokenLength(seconds int64) string { return unbroken(Length(seconds)) }
+
+func unbroken(words string) string { return strings.ReplaceAll(words, " ", "\u00a0") }
 
 // namedCheck is the template data for a check, which may be nil.
 type namedCheck struct {

@@ -72,7 +72,7 @@ func TestGuestsWithoutProtectionOrBackupsComeFirst(t *testing.T) {
 	}
 	want := []string{
 		"build-1: no protection, no backups", "template: no protection, no backups", "web: syncing, no backups recorded since " + report.Time(now),
-		"ldap: no backups", "mail: data lost", "müller-db: check failed, backups missed", "Windows 10:", "customer-portal-db-01:", "web:  deleted",
+		"ldap: no backups", "mail: data may be lost", "müller-db: check failed, backups missed", "Windows 10:", "customer-portal-db-01:", "web:  deleted",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -161,4 +161,81 @@ func TestTheTimelineShowsAnOutageOfSeconds(t *testing.T) {
 			t.Errorf("%v: the report does not contain %s", err, want)
 		}
 	}
+}
+
+func page(t *testing.T, r *published.Report) string {
+	t.Helper()
+	page, err := report.Page(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, body, _ := strings.Cut(string(page), "<body>")
+	return strings.ReplaceAll(body, "\u00a0", " ")
+}
+
+func TestTheReportClaimsNothingAboutUnknownTime(t *testing.T) {
+	record, status := reporttest.Cluster(2, 20, now)
+	silent := record
+	silent.Confirmed = now.Add(-time.Hour)
+	november, _ := report.Month("2026-11")
+	for _, tt := range []struct {
+		name      string
+		request   published.ReportRequest
+		record    uptime.Record
+		want, not string
+	}{
+		{name: "a month before the record", request: november, record: record, want: "Nothing is recorded for this time", not: `never down|missed|data|Available|0 guests`},
+		{name: "no record yet", want: "Nothing is recorded yet", not: `never down|none missed|no data was lost`},
+		{name: "an hour without a leader", record: silent, want: "no outage is recorded", not: `never down`},
+		{name: "a complete record", record: record, want: "never down", not: `Nothing is recorded`},
+	} {
+		got := page(t, build(t, tt.request, tt.record, status))
+		if claim := regexp.MustCompile(tt.not).FindString(got); claim != "" || !strings.Contains(got, tt.want) {
+			t.Errorf("%s: got the claim %q, want only %q:\n%s", tt.name, claim, tt.want, got)
+		}
+	}
+}
+
+func TestBackupsOfUnknownTimesAreBounds(t *testing.T) {
+	record, status := reporttest.Cluster(2, 30, now)
+	record.Guests[1].Backups[0].Runs[0].Bounded = true
+	got := page(t, build(t, published.ReportRequest{}, record, status))
+	if strings.Count(got, "at most 5 missed</b>, longest gap at most 6 h") != 2 || !strings.Contains(got, "backups may be missed") {
+		t.Errorf("want bounds for the guest and in the total:\n%s", got)
+	}
+}
+
+func TestAReplicatedPairAndItsGuestsCountOnce(t *testing.T) {
+	var record uptime.Record
+	begin := func(age time.Duration, state uptime.State, guests ...uptime.Identity) {
+		var u uptime.Update
+		for _, id := range guests {
+			u.Guests = append(u.Guests, uptime.Change{Identity: id, Begun: []uptime.Period{{State: state, From: now.Add(-age)}}})
+		}
+		record = record.Apply(u, now.Add(-age))
+	}
+	want := func(request published.ReportRequest, guests int, rows ...string) {
+		t.Helper()
+		r := build(t, request, record, &ft.Status{})
+		var got []string
+		for _, g := range r.Guests {
+			g.From = r.From // Remark would say since when the guest is recorded.
+			got = append(got, g.Name+":"+report.Remark(r, &g))
+		}
+		if diff := cmp.Diff(rows, got); diff != "" || r.Total.Guests != guests {
+			t.Errorf("got %d guests, want %d (-want +got):\n%s", r.Total.Guests, guests, diff)
+		}
+	}
+	a, b := uptime.Identity{ID: "1", Name: "a"}, uptime.Identity{ID: "2", Name: "b"}
+	pair := uptime.Identity{ID: uptime.PairID("db"), Name: "db", Pair: "db"}
+	begin(9*day, uptime.Unprotected, a, b)
+	a.Joined, b.Joined = "db", "db"
+	begin(5*day, uptime.Absent, a, b)
+	begin(5*day, uptime.Protected, pair)
+	want(published.ReportRequest{}, 1, "db:", "a:before it joined the pair db", "b:before it joined the pair db")
+	want(report.Since(now.Add(-day)), 1, "db:")
+	want(published.ReportRequest{To: now.Add(-6 * day).Format(time.RFC3339)}, 2, "a:", "b:")
+	begin(day, uptime.Absent, pair)
+	begin(day, uptime.Unprotected, a, b)
+	want(published.ReportRequest{}, 2, "a:", "b:", "db:no longer a pair")
 }

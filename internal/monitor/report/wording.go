@@ -28,6 +28,10 @@ func Caveat(r *published.Report) string {
 	switch {
 	case r.RecordedFrom.IsZero():
 		return "Nothing is recorded yet."
+	case !r.RecordedFrom.Before(r.To) && len(r.Guests) == 0:
+		return fmt.Sprintf("Nothing is recorded for this time. The record begins at %s.", zoned(r.RecordedFrom))
+	case len(r.Guests) == 0:
+		return "Nothing is recorded for this time."
 	case r.RecordedFrom.After(r.From):
 		return fmt.Sprintf("The record begins at %s. Earlier time is not counted.", zoned(r.RecordedFrom))
 	}
@@ -43,6 +47,37 @@ func Percent(u published.Uptime) string {
 		return "100 %"
 	}
 	return strconv.FormatFloat(*u.Percent, 'f', 3, 64) + " %"
+}
+
+// Downtime describes the total of the outages. It says "never down" only if all of the time is known.
+func Downtime(u published.Uptime) string {
+	switch {
+	case u.DownS > 0:
+		return "down for " + unbrokenLength(u.DownS)
+	case u.UnknownS > 0, u.Percent == nil:
+		return "no outage is recorded"
+	}
+	return "never down"
+}
+
+// Missed formats the number of missed backups. It returns "-" if no backup was taken or missed.
+func Missed(b published.BackupCount) string {
+	if b.Taken+b.Missed == 0 {
+		return "-"
+	}
+	return atMost(b.Bounded && b.Missed > 0, strconv.FormatInt(b.Missed, 10))
+}
+
+// LongestGap formats the longest wait for a restore point.
+func LongestGap(b published.BackupCount) string {
+	return atMost(b.Bounded && b.LongestGapS > 0, Length(b.LongestGapS))
+}
+
+func atMost(isBound bool, amount string) string {
+	if isBound {
+		return "at most " + amount
+	}
+	return amount
 }
 
 // Length formats a number of seconds with its two largest units, such as "3 h 20 min". It returns "-" for zero.
@@ -64,6 +99,9 @@ func Length(seconds int64) string {
 	return "-"
 }
 
+// mayBeLost describes a period with DataLost. The cluster cannot tell whether the guest had written anything that is missing now.
+const mayBeLost = "data may be lost"
+
 // Warnings returns the reasons why a guest is listed first.
 func Warnings(g *published.ReportedGuest) (all []string) {
 	if g.WithoutProtection {
@@ -78,12 +116,16 @@ func Warnings(g *published.ReportedGuest) (all []string) {
 		all = append(all, "no backups")
 	}
 	if g.DataLosses > 0 {
-		all = append(all, "data lost")
+		all = append(all, mayBeLost)
 	}
 	if hasFailedCheck(g) {
 		all = append(all, "check failed")
 	}
-	if !g.WithoutBackups && backupTotal(g.Backups).Missed > 0 {
+	switch count := backupTotal(g.Backups); {
+	case g.WithoutBackups, count.Missed == 0:
+	case count.Bounded:
+		all = append(all, "backups may be missed")
+	default:
 		all = append(all, "backups missed")
 	}
 	return all
@@ -95,13 +137,18 @@ func Remark(r *published.Report, g *published.ReportedGuest) string {
 	if g.From.After(r.From) && g.From.After(r.RecordedFrom.Add(time.Minute)) {
 		parts = append(parts, "recorded since "+Time(g.From))
 	}
-	if g.Deleted {
+	switch {
+	case g.PartOf != "":
+		parts = append(parts, "before it joined the pair "+g.PartOf)
+	case g.Deleted && g.ID == uptime.PairID(g.Name):
+		parts = append(parts, "no longer a pair")
+	case g.Deleted:
 		parts = append(parts, "deleted")
 	}
 	return strings.Join(parts, ", ")
 }
 
-// Outage describes a period that counts against a guest's availability, or in which the guest lost data.
+// Outage describes a period that counts against a guest's availability, or in which the guest may have lost data.
 type Outage struct {
 	published.ReportedPeriod
 	Lasted string // Lasted is the length, such as "at most 40 s".
@@ -116,16 +163,13 @@ func Outages(g *published.ReportedGuest) (all []Outage) {
 		if state != uptime.Down && state != uptime.Unknown && !p.DataLost {
 			continue
 		}
-		o := Outage{ReportedPeriod: p, Lasted: Length(p.Seconds), Data: "no data lost", Why: p.Cause}
-		if p.Bounded {
-			o.Lasted = "at most " + o.Lasted
-		}
+		o := Outage{ReportedPeriod: p, Lasted: atMost(p.Bounded, Length(p.Seconds)), Data: "no data lost", Why: p.Cause}
 		if p.Ongoing {
 			o.Lasted += " so far"
 		}
 		switch {
 		case p.DataLost:
-			o.Data = "data lost"
+			o.Data = mayBeLost
 		case p.Ongoing, state == uptime.Unknown:
 			o.Data = ""
 		}

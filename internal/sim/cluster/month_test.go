@@ -100,7 +100,7 @@ func newMonth(t *testing.T, seed uint64) *month {
 	}
 	m := &month{
 		Sim: emptySim(Options{}, seed), t: t, periods: map[*guest][]uptime.Period{}, stopped: map[*guest]bool{}, taken: map[*guest]int64{}, missed: map[*guest]int64{},
-		archive: ft.Archive{Name: "far", Opened: ft.OpenedGuests{All: true}, Guests: map[string]ft.Archived{}},
+		archive: ft.Archive{Name: "far", Opened: ft.OpenedGuests{All: true}, Guests: map[string]ft.Archived{}, Recent: map[string]ft.RecentPoints{}},
 	}
 	m.shape, m.policy = sc.shape, ft.DefaultPolicy()
 	m.shape.storm = 31 * day
@@ -217,6 +217,7 @@ func (m *month) backUp() {
 		default:
 			m.taken[g]++
 			m.archive.Guests[g.uuid] = ft.Archived{Last: m.clock()}
+			m.archive.Recent[g.uuid] = ft.RecentPoints{Newest: m.clock(), Number: int(m.taken[g])}
 		}
 	}
 	for _, h := range m.hosts { // An entry with nothing but backups waits for this long.

@@ -37,6 +37,7 @@ type BackupCount struct {
 	Taken       int64 `json:"taken" doc:"The restore points that were taken during the report, including those that have expired since."`
 	Missed      int64 `json:"missed" doc:"The backup intervals that passed without a restore point while the guest was not stopped."`
 	LongestGapS int64 `json:"longest_gap_s" doc:"The longest wait for a restore point that overlaps the report, in seconds."`
+	Bounded     bool  `json:"bounded,omitempty" doc:"True if the archive has not reported the times of all restore points, so that missed and longest_gap_s are upper bounds."`
 	Stored      int   `json:"stored" doc:"The restore points that are stored now."`
 	Encrypted   int   `json:"encrypted" doc:"How many of the stored restore points are encrypted."`
 	Held        int   `json:"held" doc:"How many of the stored restore points are held."`
@@ -44,7 +45,7 @@ type BackupCount struct {
 
 // ReportTotal has the figures of a report for all guests together.
 type ReportTotal struct {
-	Guests            int `json:"guests" doc:"The number of guests in the report."`
+	Guests            int `json:"guests" doc:"The number of guests in the report. A replicated pair and its guests count once."`
 	WithoutProtection int `json:"without_protection" doc:"The number of guests with without_protection."`
 	WithoutBackups    int `json:"without_backups" doc:"The number of guests with without_backups."`
 	Uptime
@@ -56,6 +57,7 @@ type ReportedGuest struct {
 	ID      string    `json:"id,omitempty" doc:"The guest's UUID. For a replicated pair, it is the pair's name after a prefix. Omitted if unknown."`
 	Name    string    `json:"name" doc:"The guest's latest name."`
 	Deleted bool      `json:"deleted,omitempty" doc:"True if the guest no longer exists."`
+	PartOf  string    `json:"part_of,omitempty" doc:"The replicated pair that the guest has joined. The report has the guest's later time under that name. Omitted for other guests."`
 	From    time.Time `json:"from" doc:"The beginning of the report, or the time at which the guest was first recorded if that is later."`
 
 	Kind              string `json:"kind,omitempty" doc:"The kind of the guest's protection now, such as mirror. Omitted if it has none."`
@@ -72,14 +74,14 @@ type ReportedGuest struct {
 
 // ReportedPeriod is a time during which a guest had one state.
 type ReportedPeriod struct {
-	State    string    `json:"state" doc:"down (an outage), unknown, unprotected, stopped (on purpose) or absent (the guest did not exist). Newer versions may add values."`
+	State    string    `json:"state" doc:"down (an outage), unknown, unprotected, stopped (on purpose) or absent (the guest did not exist, or was part of a replicated pair). Newer versions may add values."`
 	From     time.Time `json:"from" doc:"When the period began."`
 	To       time.Time `json:"to" doc:"When the period ended, or the end of the report."`
 	Seconds  int64     `json:"seconds" doc:"The length of the period. For a summary, it is the total of its parts."`
 	Cause    string    `json:"cause,omitempty" doc:"Why the guest had this state. The wording is not stable."`
 	Bounded  bool      `json:"bounded,omitempty" doc:"True if no leader saw the period begin or end. It has lasted at most this long."`
 	Ongoing  bool      `json:"ongoing,omitempty" doc:"True if the period has not ended yet."`
-	DataLost bool      `json:"data_lost,omitempty" doc:"True if the guest came back from an outdated replica or from a restore point, so that it may have lost writes."`
+	DataLost bool      `json:"data_lost,omitempty" doc:"True if the guest may have lost writes. It came back from an outdated replica, from a restore point, by a forced failover, or by the failover of a replicated pair."`
 	Count    int       `json:"count,omitempty" doc:"The number of periods that this one summarises, because the guest had too many. Omitted for a single period."`
 }
 

@@ -120,9 +120,13 @@ func (a *Archives) StateWithRestorePoints(committed ledger.Ledger) leader.State 
 func (a *Archives) NewestRecord(stored ft.Archive) ft.Archive {
 	value, _ := a.newest.Load(stored.Name)
 	newest, _ := value.(ft.Archive)
-	if newest.Invited.Equal(stored.Invited) && newest.Heard.After(stored.Heard) {
+	if !newest.Invited.Equal(stored.Invited) {
+		return stored
+	}
+	if newest.Heard.After(stored.Heard) {
 		newest.RecoveryInstances = stored.RecoveryInstances
 		return newest
 	}
+	stored.Recent = newest.Recent // The ledger does not store them.
 	return stored
 }
