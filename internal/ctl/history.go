@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
 )
 
@@ -41,14 +43,24 @@ only that guest and its events. To see each outage, or the guests without protec
 			pair = p.Name
 		} else if err != nil && ft.CauseOf(err) != ft.CauseNoPair {
 			return err
-		} else if formerPair := ft.PairName(pair); formerPair != "" {
-			pair = formerPair
+		} else {
+			pair = formerPair(&h, &s, pair)
 		}
 		if err := restrictToPair(ctx, c, &answer, pair); err != nil {
 			return err
 		}
 		return a.Print(answer, func(p *ui.Page) { p.PairHistory(answer) })
 	})
+}
+
+// formerPair returns the name of the pair that a guest without protection, or a deleted one, has had.
+func formerPair(h *wire.History, s *ft.Status, guest string) string {
+	for _, g := range summary.Find(s, guest) {
+		if pair := h.PairOf(g); pair != "" {
+			return pair
+		}
+	}
+	return cmp.Or(ft.PairName(guest), guest)
 }
 
 // restrictToPair reduces a history to the entries about one pair, and adds that pair's events.
@@ -58,9 +70,6 @@ func restrictToPair(ctx context.Context, c Cluster, answer *ui.HistoryAnswer, pa
 		names[i] = answer.Pairs[i].Pair
 	}
 	answer.Pairs = slices.DeleteFunc(answer.Pairs, func(x ft.PairExposure) bool { return x.Pair != pair })
-	if len(answer.Pairs) == 0 {
-		return exit.New(exit.Usage, fmt.Sprintf("there is no history for the guest %q", pair), text.Suggest(pair, names, "ftctl guests lists them"))
-	}
 	answer.Samples = []ft.Sample{}
 	answer.Runs = []ft.RunSummary{}
 	answer.Groups, answer.Trend = nil, nil
@@ -71,6 +80,9 @@ func restrictToPair(ctx context.Context, c Cluster, answer *ui.HistoryAnswer, pa
 		if e.Pair == pair {
 			answer.Events = append(answer.Events, e)
 		}
+	}
+	if len(answer.Pairs)+len(answer.Events) == 0 {
+		return exit.New(exit.Usage, fmt.Sprintf("there is no history for the guest %q", pair), text.Suggest(pair, names, "ftctl guests lists them"))
 	}
 	return nil
 }

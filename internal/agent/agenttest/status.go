@@ -167,7 +167,7 @@ func (a *Agent) events(f wire.EventFilter) ([]ft.Event, error) {
 func (a *Agent) History(context.Context) (wire.History, error) {
 	a.Lock()
 	defer a.Unlock()
-	h := wire.History{Now: a.now().Add(24 * time.Hour), Record: a.Ledger.Compliance, Runs: a.Ledger.History}
+	h := wire.History{Now: a.now().Add(24 * time.Hour), Record: a.Ledger.Compliance, Runs: a.Ledger.History, FormerPairs: a.Ledger.FormerPairs()}
 	h.Record.Pairs, h.Trend = a.Ledger.Uptime.Exposures(h.Record.Pairs, h.Now), a.Ledger.Uptime.Trend(h.Now)
 	if a.Ledger.Run != nil {
 		h.Runs = append(h.Runs, a.Ledger.Run.Summary())

@@ -136,7 +136,11 @@ func (p *Page) currentState(x ft.PairExposure) string {
 // PairHistory prints the history of one pair.
 func (p *Page) PairHistory(v HistoryAnswer) {
 	p.notRecorded(v.Unsettled)
-	p.exposures("GUEST", v.Pairs)
+	if len(v.Pairs) == 0 {
+		p.Linef("the guest is no longer protected; ftctl report shows how available it was")
+	} else {
+		p.exposures("GUEST", v.Pairs)
+	}
 	if len(v.Events) == 0 {
 		return
 	}

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"time"
 
 	"ftagent/internal/ft"
@@ -73,7 +74,12 @@ type History struct {
 	Record ft.ComplianceHistory `json:"record"`
 	Runs   []ft.RunSummary      `json:"runs"`            // oldest first, including the current run
 	Trend  *uptime.Trend        `json:"trend,omitempty"` // nil if no guest in a pair is recorded
+	// FormerPairs has the name of the pair that a guest without protection has had, by the guest's UUID.
+	FormerPairs map[string]string `json:"former_pairs,omitempty"`
 }
+
+// PairOf returns the name of the pair under which a guest's events are recorded. It is empty if the guest has never been in one.
+func (h *History) PairOf(g *ft.GuestStatus) string { return cmp.Or(g.Pair, h.FormerPairs[g.UUID]) }
 
 // LeaderInfo is the current leader and the hosts that can become it.
 type LeaderInfo struct {

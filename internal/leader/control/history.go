@@ -58,7 +58,7 @@ func (b API) History(context.Context) (wire.History, error) {
 		return wire.History{}, err
 	}
 	committed := b.Voter.Ledger()
-	h := wire.History{Now: time.Now(), Record: committed.Compliance, Runs: append([]ft.RunSummary{}, committed.History...)}
+	h := wire.History{Now: time.Now(), Record: committed.Compliance, Runs: append([]ft.RunSummary{}, committed.History...), FormerPairs: committed.FormerPairs()}
 	h.Record.Pairs, h.Trend = committed.Uptime.Exposures(h.Record.Pairs, h.Now), committed.Uptime.Trend(h.Now)
 	if committed.Run != nil {
 		h.Runs = append(h.Runs, committed.Run.Summary())

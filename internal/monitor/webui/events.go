@@ -84,11 +84,11 @@ func (q query) findsEvent(e ft.Event) bool {
 	return q.finds(e.Text, e.Pair, e.Guest, e.Group, string(e.Host), e.Plan, e.By, e.Reason) || slices.ContainsFunc(e.Affected, isFound)
 }
 
-// isAboutGuest reports whether an event belongs to the history of a guest.
-func isAboutGuest(e ft.Event, g *ft.GuestStatus) bool {
-	aboutPair := g.Pair != "" && e.Pair == g.Pair
+// isAboutGuest reports whether an event belongs to the history of a guest. pair is the pair that the guest has or had.
+func isAboutGuest(e ft.Event, g *ft.GuestStatus, pair string) bool {
+	aboutPair := pair != "" && e.Pair == pair
 	aboutGroup := g.Group != "" && e.Group == g.Group
-	affects := slices.ContainsFunc(e.Affected, func(a ft.AffectedGuest) bool { return a.Guest == g.Name || a.Pair != "" && a.Pair == g.Pair })
+	affects := slices.ContainsFunc(e.Affected, func(a ft.AffectedGuest) bool { return a.Guest == g.Name || a.Pair != "" && a.Pair == pair })
 	if aboutPair || aboutGroup {
 		return true
 	}

@@ -47,12 +47,14 @@ func (s *site) showGuest(ctx context.Context, v *view) {
 	if v.Acts {
 		v.One.Timeline = v.timelineOf(g, key)
 	}
+	pair := g.Pair
 	if h, err := s.source.History(ctx); err == nil {
+		pair = h.PairOf(g)
 		if x, recorded := h.Record.Of(g.Pair); recorded {
 			v.One.Exposure = new(x.At(h.Now))
 		}
 	}
-	v.Events = newest(s.readEvents(ctx, v), historyShown, func(e ft.Event) bool { return isAboutGuest(e, g) })
+	v.Events = newest(s.readEvents(ctx, v), historyShown, func(e ft.Event) bool { return isAboutGuest(e, g, pair) })
 	v.One.Hardware = s.hardware.of(ctx, s.source, &v.S, g) // This comes last, because a host that hangs uses up the time.
 }
 
