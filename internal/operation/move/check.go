@@ -26,12 +26,28 @@ func MaySwitch(p ft.PairStatus) error {
 	case p.MovablePrimary() == nil:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " cannot be switched, because it is not running", Hint: "ftctl status " + text.Shell(p.Called())}
 	case p.Stopped == ft.ServiceDown && (p.Lost == ft.LostPrimary || p.Lost == ft.LostBoth):
-		why := fmt.Sprintf("%s cannot be switched, because its host, %s, is dead", p.Called(), p.Primary.Host)
-		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl failover " + text.Shell(p.Called())}
+		return hostIsDead(p, p.Primary.Host)
 	case len(p.Secondaries) == 0:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no " + phrase.Secondary(p.Mechanism), Hint: "ftctl protect " + text.Shell(p.Called())}
 	case p.Protection != nil && p.Protection.Unready != "": // The guest could not serve its clients on the host of its secondary.
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: %s", p.Called(), p.Protection.Unready), Hint: "fix that first; see ftctl status"}
+	}
+	return nil
+}
+
+func hostIsDead(p ft.PairStatus, host ft.HostID) error {
+	why := fmt.Sprintf("%s cannot be switched, because its host, %s, is dead", p.Called(), host)
+	return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl failover " + text.Shell(p.Called())}
+}
+
+// checkHostsAlive returns an error if a guest's host or its destination is dead. The leader's own refusal would look temporary, and the
+// operation would keep its claim on a guest that needs other work.
+func checkHostsAlive(s ft.Status, p ft.PairStatus, from, to ft.HostID) error {
+	switch {
+	case isLost(s, from):
+		return hostIsDead(p, from)
+	case isLost(s, to):
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be moved, because %s is dead", p.Called(), to), Hint: fmt.Sprintf("bring %s back online", to)}
 	}
 	return nil
 }

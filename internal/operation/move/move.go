@@ -123,6 +123,9 @@ func (m *Mover) stepsOf(ctx context.Context, l Leader, s *operation.State, move 
 	case host != move.From && host != move.Via:
 		return append(steps, operation.Failing(move.Guest, operation.ChangedSince("%s is now on %s", p.Called(), host)))
 	}
+	if err := checkHostsAlive(s.Status, p, host, move.To); err != nil && isNext {
+		return append(steps, operation.Failing(move.Guest, err))
+	}
 	if move.NextLeg(hasReplicaOn(&p, move.To), host != move.From) == planner.LegDetour {
 		steps = append(steps, m.switchover(l, move, p, move.Via))
 	}

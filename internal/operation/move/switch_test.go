@@ -83,6 +83,25 @@ func TestASwitchDoesNotSayThatAGuestStaysOnALostHost(t *testing.T) {
 	})
 }
 
+func TestANewLeaderDoesNotWaitForADeadHost(t *testing.T) {
+	for dead, want := range []string{"web cannot be switched, because its host, host-a, is dead", "web cannot be moved, because host-b is dead"} {
+		synctest.Test(t, func(t *testing.T) {
+			l, goal := switchAlong(planner.Route{Pair: "web", Guest: "web", From: "host-a", To: "host-b"})()
+			l.Execute(l.Store(ft.Move{Pair: "db", To: "host-d"})) // The switchover waits for this plan.
+			o := operationtest.Submit(t, l, goal)
+			synctest.Wait()
+			l.Lock()
+			l.Hosts[dead].State = ft.StateDead
+			l.Report()
+			l.Unlock()
+			o.ChangeLeader()
+			if result := o.Status(); result.Error == nil || result.Error.Text != want {
+				t.Errorf("got %s, want %q", operation.JSON(result), want)
+			}
+		})
+	}
+}
+
 // sharedPlan is a leader that adds a replica of db to each plan, and so cannot cancel it for web.
 type sharedPlan struct{ *fake }
 
