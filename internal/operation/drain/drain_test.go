@@ -137,3 +137,21 @@ func TestADrainReplacesAStalePlanTwice(t *testing.T) {
 		})
 	}
 }
+
+func TestADrainSaysWhyAnotherPlanIsRunning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, goal, _ := drainOfB(t, true, operationtest.Protected("shop", "host-a"))
+		d.Lock()
+		d.Guest("web").Host, d.Guest("db").Host = "host-d", "host-d"
+		d.Execute(d.Store(ft.Move{Pair: "shop", To: "host-d", Auto: true}))
+		d.Report()
+		d.Unlock()
+		var said []string
+		r := operation.Local(d.Status, operation.Running, ft.AuditInfo{}, operation.Lines(func(line string) { said = append(said, line) }))
+		err := r.Complete(t.Context(), goals.Planner(goal, d))
+		time.Sleep(time.Minute)
+		if !slices.Contains(said, "waiting for plan p-2, in which the leader is restoring protection; run ftctl cancel to stop it") {
+			t.Errorf("got %v after %q", err, said)
+		}
+	})
+}

@@ -89,8 +89,7 @@ func (d *Drainer) awaitRunningPlan(ctx context.Context, l Leader, r *operation.R
 		d.hasShownRun = true
 		return watchOther(ctx, l, r, plan)
 	}
-	r.Say("waiting for plan %s", operation.RunningPlan(r.Status))
-	return plans.AwaitEnd(ctx, l, r, operation.RunningPlan(r.Status))
+	return plans.AwaitOther(ctx, l, r, operation.RunningPlan(r.Status))
 }
 
 // watchOther watches a plan that the leader or an earlier run has started. Its failed moves are planned again, so it returns an error

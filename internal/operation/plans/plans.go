@@ -47,8 +47,17 @@ func Start(ctx context.Context, l Leader, r *operation.Run, plan string) error {
 	if other == "" || operation.PauseOf(r.Status) != nil {
 		return err
 	}
-	r.Say("waiting for plan %s, in which the leader is restoring protection; run ftctl cancel to stop it", other)
-	return cmp.Or(AwaitEnd(ctx, l, r, other), operation.Again(err, operation.NoLimit))
+	return cmp.Or(AwaitOther(ctx, l, r, other), operation.Again(err, operation.NoLimit))
+}
+
+// AwaitOther says which plan the operation is waiting for, and waits for its end.
+func AwaitOther(ctx context.Context, l Leader, r *operation.Run, plan string) error {
+	line := "waiting for plan " + plan
+	if view, err := l.Run(ctx, plan); err == nil && view.Run.Replenishes() {
+		line += ", in which the leader is restoring protection; run ftctl cancel to stop it"
+	}
+	r.Say("%s", line)
+	return AwaitEnd(ctx, l, r, plan)
 }
 
 // CheckStart returns the error with which Start would be refused now.
