@@ -21,7 +21,7 @@ func (w worker) conclude(ctx context.Context) error {
 			w.err = cmp.Or(w.err, error(m.failure(m.progress)))
 			continue
 		}
-		result = m.describeRestored(w.Status, m.progress) + undoNote(m.progress)
+		result = w.describeResult(m) + undoNote(m.progress)
 		// The leader resyncs the replicas of an existing guest in any case.
 		if isUnprotected := !m.isProtected && m.getsReplicas(w.Status); isUnprotected && m.Request.New {
 			result += "; to protect it, run " + m.protectCommand()
@@ -70,7 +70,7 @@ func (w worker) sayRestored() {
 		if m.progress.Halted {
 			continue
 		}
-		w.Say("%s", m.describeRestored(w.Status, m.progress))
+		w.Say("%s", w.describeResult(m))
 		if instance := m.progress.Source.RecoveryInstance; instance != "" {
 			w.Say("  To clean up on the archive: ftctl restore %s --remove", text.Shell(instance))
 		}
@@ -78,6 +78,16 @@ func (w worker) sayRestored() {
 	if w.isJoint() || !w.members[0].progress.Halted {
 		w.sayUndo()
 	}
+}
+
+// describeResult is describeRestored, unless the guest has stopped since its host started it.
+func (w worker) describeResult(m *member) string {
+	// Without a failure, the status may only be late. It never lists the guest of a rehearsal.
+	hasStopped := w.err != nil && m.Request.Rehearsal == nil && !isAsRestored(m.guestIn(w.Status), m.Request.StayOff)
+	if hasStopped {
+		return fmt.Sprintf("%s was restored on %s from %s, but is not running", m.progress.Guest, m.progress.Host, phrase.RestoreSource(m.progress.Source))
+	}
+	return m.describeRestored(w.Status, m.progress)
 }
 
 // describeRestored returns the result of a completed restore.

@@ -409,3 +409,18 @@ func TestANewLeaderDoesNotCompleteAJointRollbackThatIsBeingAborted(t *testing.T)
 		wantWrites(t, h)
 	})
 }
+
+func TestAGuestThatStopsAfterItsRollbackIsNotReportedAsRunning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, h := newCluster()
+		h.wantReplicas = func() error {
+			l.Lock()
+			defer l.Unlock()
+			l.Guest("db").State = ft.ServiceOff
+			l.Report()
+			return &ft.Fault{Code: ft.FaultInput, Text: "no such guest"}
+		}
+		o := operationtest.Submit(t, l, rollback(l, 1, "db"))
+		wantEnd(t, o, wire.OperationFailed, "db was restored on host-b from restore point 1 of the archive far, but is not running")
+	})
+}
