@@ -2,7 +2,10 @@ package operation
 
 import (
 	"context"
+	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
@@ -38,4 +41,21 @@ func TestACancellationDoesNotStopTheNewProtectionOfAGuest(t *testing.T) {
 			t.Errorf("kind %d: web is stopped: %t, db is stopped: %t (%v)", kind, x.isMeant("web"), x.isMeant("db"), err)
 		}
 	}
+}
+
+func TestALongWaitDoesNotUseUpAShorterLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := Local(func(context.Context) (ft.Status, error) { return ft.Status{}, nil }, Running, ft.AuditInfo{}, Discard)
+		began := time.Now()
+		const firstWait = 45 * time.Second
+		err := r.Try(t.Context(), func() error {
+			if time.Since(began) < firstWait {
+				return Again(errors.New("the replica is catching up"), PairChangeTimeout)
+			}
+			return Again(errors.New("the view is not settled"), SettleTimeout)
+		})
+		if took := time.Since(began); err == nil || took != firstWait+SettleTimeout {
+			t.Errorf("got %v after %v", err, took)
+		}
+	})
 }

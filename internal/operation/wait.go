@@ -123,7 +123,7 @@ type againError struct {
 func (a *againError) Unwrap() error { return a.error }
 
 // Again returns an error with which a plan or a step asks to be tried again, with a new state. If it still does so when the delays
-// between its attempts add up to limit, it fails with err. Again returns nil if err is nil.
+// after such errors add up to limit, it fails with err. Again returns nil if err is nil.
 func Again(err error, limit time.Duration) error {
 	if err == nil || errors.Is(err, ErrStopped) {
 		return err
@@ -142,7 +142,8 @@ func AgainIf(isOfKind func(error) bool, err error, limit time.Duration) error {
 // Try calls attempt with the current state, and again with a new state for as long as it asks for that with Again. If nobody watches
 // the operation, it also repeats an attempt after any temporary error.
 func (r *Run) Try(ctx context.Context, attempt func() error) error {
-	for waited := time.Duration(0); ; waited += retryInterval {
+	waitedByLimit := map[time.Duration]time.Duration{} // A long wait for one cause must not use up the shorter limit of another.
+	for {
 		err := attempt()
 		limit := time.Duration(0)
 		if again, isAgain := errors.AsType[*againError](err); isAgain {
@@ -151,9 +152,10 @@ func (r *Run) Try(ctx context.Context, attempt func() error) error {
 			limit = unwatchedRetryFor
 			r.sayRetrying(err)
 		}
-		if waited >= limit {
+		if waitedByLimit[limit] >= limit {
 			return err
 		}
+		waitedByLimit[limit] += retryInterval
 		r.readTask()
 		if r.mustStop() {
 			return ErrStopped
