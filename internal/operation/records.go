@@ -72,6 +72,15 @@ func (r *Run) Summarize(line string) {
 	r.Record(Guest{}, line)
 }
 
+// RecordSummary is like Summarize, except that an operation that was cancelled or has failed keeps the lines about its steps.
+func (r *Run) RecordSummary(line string) {
+	if r.IsEnding() {
+		r.Record(Guest{}, line)
+		return
+	}
+	r.Summarize(line)
+}
+
 // Update returns the update of the task that stores what the run has saved and recorded.
 func (r *Run) Update() ledger.Task {
 	return ledger.Task{ID: r.TaskID(), State: JSON(r.Saved), Done: r.done}

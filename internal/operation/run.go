@@ -260,6 +260,13 @@ func (r *Run) IfInterrupted(text, hint string) {
 	r.interruption = cmp.Or(r.interruption, exit.New(exit.Interrupted, text, hint))
 }
 
+// ReplaceInterruption changes the error that ftctl shows after Ctrl-C, unless an earlier call of IfInterrupted has set another one than old.
+func (r *Run) ReplaceInterruption(old, next *exit.Error) {
+	if r.interruption == nil || r.interruption.Text == old.Text {
+		r.interruption = next
+	}
+}
+
 // ForgetInterruption undoes IfInterrupted, when the work that its message describes has ended.
 func (r *Run) ForgetInterruption() { r.interruption = nil }
 

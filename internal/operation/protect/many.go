@@ -229,6 +229,6 @@ func (g *Many) summarize(r *operation.Run) int {
 		notes.Failovers(r.Log, r.Status, protected...)
 	}
 	g.work.RecordRest(r)
-	r.Record(operation.Guest{}, fmt.Sprintf("%d of %s protected", len(protected), phrase.Count(len(g.Guests), "guest")))
+	r.RecordSummary(fmt.Sprintf("%d of %s protected", len(protected), phrase.Count(len(g.Guests), "guest")))
 	return len(protected)
 }

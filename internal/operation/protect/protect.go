@@ -119,6 +119,9 @@ func (g *Protect) showUnshown(r *operation.Run) {
 func (g *Protect) finish(_ context.Context, r *operation.Run) error {
 	g.showUnshown(r)
 	g.work.RecordRest(r)
+	if results := r.Saved.Results; len(g.Guests) == 1 && len(results) == 1 && !r.IsEnding() {
+		r.Summarize(results[0].Text)
+	}
 	isTaken := func(done *progress) bool { return !done.HasEnded && !r.Holds(done.Ref) && !r.HasFinished(done.Ref) }
 	if i := slices.IndexFunc(g.progress, isTaken); i >= 0 {
 		return operation.LeftAlone(g.progress[i].Ref)

@@ -115,20 +115,37 @@ func TestMovingAReplica(t *testing.T) {
 	})
 }
 
+func protectAll() (*operationtest.Leader, operation.Goal) {
+	l, _, scope := newLeader(ordinary("web"), ordinary("db"), ordinary("mail"))
+	goal := &protect.Many{Scope: scope, Survey: wire.ProtectAll{Limits: ft.Limits{Cluster: 2, HostOut: 2, HostIn: 2}}}
+	for _, g := range l.Guests {
+		goal.Survey.Guests = append(goal.Survey.Guests, wire.Protectable{Guest: g.Name, Host: g.Host, Kind: ft.MechanismMirror})
+		goal.Requests = append(goal.Requests, wire.ProtectRequest{Guest: g.Name})
+	}
+	return l, goal
+}
+
 func TestProtectingAllGuests(t *testing.T) {
-	operationtest.Disturb(t, operationtest.Case{
-		Setup: func() (*operationtest.Leader, operation.Goal) {
-			l, _, scope := newLeader(ordinary("web"), ordinary("db"), ordinary("mail"))
-			goal := &protect.Many{Scope: scope, Survey: wire.ProtectAll{Limits: ft.Limits{Cluster: 2, HostOut: 2, HostIn: 2}}}
-			for _, g := range l.Guests {
-				goal.Survey.Guests = append(goal.Survey.Guests, wire.Protectable{Guest: g.Name, Host: g.Host, Kind: ft.MechanismMirror})
-				goal.Requests = append(goal.Requests, wire.ProtectRequest{Guest: g.Name})
-			}
-			return l, goal
+	operationtest.Disturb(t, operationtest.Case{Setup: protectAll, IsReached: allHave(1), Check: checkReplicas})
+}
+
+// The event about the end of an operation has its result only if that is one line.
+func TestAnOperationOnSeveralGuestsEndsWithItsSummary(t *testing.T) {
+	for want, setup := range map[string]func() (*operationtest.Leader, operation.Goal){
+		"3 of 3 guests protected": protectAll,
+		"2 of 2 guests no longer protected": func() (*operationtest.Leader, operation.Goal) {
+			l, _, scope := newLeader(operationtest.Protected("web", "host-a", "host-b"), operationtest.Protected("db", "host-a", "host-b"))
+			return l, &protect.Unprotect{Scope: scope, Several: true}
 		},
-		IsReached: allHave(1),
-		Check:     checkReplicas,
-	})
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, goal := setup()
+			result := operationtest.Submit(t, l, goal).AwaitEnd()
+			if !slices.Equal(result.Done, []string{want}) || len(result.Results) != len(l.Guests) {
+				t.Errorf("got %s, want %q", operation.JSON(result), want)
+			}
+		})
+	}
 }
 
 func TestUnprotecting(t *testing.T) {
@@ -322,6 +339,23 @@ func TestAGuestIsProtectedDuringTheMoveOfAnother(t *testing.T) {
 		defer l.Unlock()
 		if result.State != wire.OperationDone || len(l.Guest("web").Replicas) != 1 {
 			t.Errorf("the result is %s after %v", operation.JSON(result), l.Changes)
+		}
+	})
+}
+
+func TestCtrlCNamesThePlanThatContinues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _, scope := newLeader(ordinary("web"))
+		o := operationtest.Submit(t, l, &protect.Protect{Scope: scope, Repairs: true})
+		time.Sleep(operationtest.WorkTime / 2)
+		if err := o.Cancel(wire.OperationCancel{Interrupt: true}); err != nil {
+			t.Fatal(err)
+		}
+		o.AwaitEnd()
+		update, err := l.WatchOperation(t.Context(), wire.OperationWatch{ID: o.ID})
+		i := slices.IndexFunc(update.Remarks, func(r wire.Remark) bool { return r.Failure != nil })
+		if i < 0 || update.Remarks[i].Failure.Fault.Text != "stopped watching; plan p-1 continues" {
+			t.Errorf("got %s (%v)", operation.JSON(update.Remarks), err)
 		}
 	})
 }

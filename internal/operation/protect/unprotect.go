@@ -209,7 +209,7 @@ func (g *Unprotect) finish(_ context.Context, r *operation.Run) (err error) {
 	if !g.Several {
 		return err
 	}
-	r.Record(operation.Guest{}, g.Summary())
+	r.RecordSummary(g.Summary())
 	if len(g.Result.Remaining) > 0 {
 		return exit.New(exit.Failed, "some guests are still protected", "fix the problems above, and try again; ftctl guests shows what each guest is waiting for")
 	}

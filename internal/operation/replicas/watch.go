@@ -62,9 +62,14 @@ func (w *Watch) watch(ctx context.Context) error {
 	return w.followAttempts(ctx, w.awaitsCounts)
 }
 
-// sayItContinues sets the message for Ctrl-C while the leader is creating replicas.
+// leaderContinues returns the error for Ctrl-C while the leader is creating replicas, and no plan is being followed.
+func leaderContinues() *exit.Error {
+	return exit.New(exit.Interrupted, "stopped watching; the leader continues", "ftctl status shows what it is waiting for; run ftctl cancel to stop it")
+}
+
 func sayItContinues(r *operation.Run) {
-	r.IfInterrupted("stopped watching; the leader continues", "ftctl status shows what it is waiting for; run ftctl cancel to stop it")
+	stopped := leaderContinues()
+	r.IfInterrupted(stopped.Text, stopped.Hint)
 }
 
 // followAttempts displays the leader's attempts until awaits returns no guest. It also returns if the leader has attempted nothing for
@@ -122,6 +127,9 @@ func (w *Watch) awaitsFirstReplicas(waited time.Duration) (pending []*Guest, isB
 
 // followAttempt displays the watch's own moves in the plan of a guest's latest attempt, until these moves have ended.
 func (w *Watch) followAttempt(ctx context.Context, attempted *Guest) error {
+	planContinues := plans.StoppedWatching(attempted.Progress.Plan)
+	w.run.ReplaceInterruption(leaderContinues(), planContinues)
+	defer w.run.ReplaceInterruption(planContinues, leaderContinues())
 	v, err := plans.FollowPart(ctx, w.leader, w.run, attempted.Progress.Plan, func(run ft.Run) ft.Run {
 		attempted.work.noticeWithdrawal(ctx, w.leader, w.run)
 		return w.ownPart(run)
