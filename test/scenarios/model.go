@@ -19,6 +19,8 @@ type guest struct {
 	// mayReturn is true if the guest was deleted during a failover, or if the status has not shown the deletion. If a failover
 	// starts the guest, it counts as existing again.
 	mayReturn bool
+	// renamedAt is when the guest was last renamed, or the zero time if it never was.
+	renamedAt time.Time
 	// autostart is true if autostart may have been enabled for the guest at any time.
 	autostart bool
 
@@ -58,7 +60,7 @@ type guest struct {
 	// retired maps each host whose copy was retired by a restore to that copy's state. An entry is removed when the copy is
 	// discarded.
 	retired map[ft.HostID]retiredCopy
-	// unmarkedOn lists the hosts whose copy had no metadata when a restore retired it. ftctl discard keeps the images of such a copy.
+	// unmarkedOn lists the hosts whose copy had no metadata when a restore or a failover retired it. ftctl discard keeps the images of such a copy.
 	unmarkedOn []ft.HostID
 }
 
