@@ -85,7 +85,7 @@ func TestAGuestWithVhostIsMigratedAndProtected(t *testing.T) {
 				if rv := c.ended("a", 5*time.Minute); rv.Run.Outcome != ft.RunDone {
 					t.Fatalf("%v, %+v", rv.Run.Outcome, rv.Run.Moves)
 				}
-				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO, Separation: ft.LevelHost}); err == nil || !strings.Contains(err.Error(), "keeps its separation") {
+				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO, OptionsChange: ft.OptionsChange{SettingsSpec: ft.SettingsSpec{Separation: ft.LevelHost}}}); err == nil || !strings.Contains(err.Error(), "keeps its separation") {
 					t.Errorf("%v: want another separation refused", err)
 				}
 				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO}); err != nil {

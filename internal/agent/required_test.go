@@ -57,7 +57,7 @@ func TestAGuestThatRequiresAWatchdogWaitsForAnOperator(t *testing.T) {
 		db.Name, db.UUID, db.Pair = "db", uuidOf("db"), nil
 		c.nodes["f"].Start(db)
 		c.within(time.Minute, "db is a primary", func() error {
-			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "db", Kind: ft.MechanismMirror, RequireWatchdog: true})
+			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "db", Kind: ft.MechanismMirror, OptionsChange: ft.OptionsChange{SettingsSpec: ft.SettingsSpec{RequireWatchdog: true}}})
 			return err
 		})
 		c.awaitNextReports()

@@ -57,7 +57,7 @@ func TestGuestsAreFailedOverInTheirOrder(t *testing.T) {
 		c.nodes["f"].Start(db)
 		order := func(guest string, after ...string) error {
 			after = append([]string{}, after...) // not null
-			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: guest, Kind: ft.MechanismMirror, Start: wire.StartSpec{After: &after}})
+			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: guest, Kind: ft.MechanismMirror, OptionsChange: ft.OptionsChange{Start: ft.StartSpec{After: &after}}})
 			return err
 		}
 		c.within(time.Minute, "db is a primary", func() error { return order("db", "web") })

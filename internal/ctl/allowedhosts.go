@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 )
 
 // This file has the flags --allowed-hosts and --prefer.
@@ -36,12 +35,12 @@ func (v *allowedHosts) Set(s string) error {
 
 // hostsFlags adds --allowed-hosts, --prefer and --no-clients to a command. The returned function yields their values, with nil for a flag that
 // was not given.
-func hostsFlags(c *cobra.Command) func() wire.HostsSpec {
+func hostsFlags(c *cobra.Command) func() ft.HostsSpec {
 	allowed := ft.AllowedHosts{} // A nil list would be sent as null, which means that nothing changes.
 	allowedHostsFlag(c, &allowed, "keep the guest and its replicas on the hosts that match one of these `SELECTORS`: host-a,licence=windows; '' for all hosts")
 	preferred := c.Flags().String("prefer", "", "the `HOST` on which the guest should normally run; '' for its current host")
 	noClients := c.Flags().Bool(noClientsName, false, "no client needs the guest's address, so it is protected without an address hook; --no-clients=false withdraws this")
-	return func() (spec wire.HostsSpec) {
+	return func() (spec ft.HostsSpec) {
 		if c.Flags().Changed(allowedHostsName) {
 			spec.Allowed = &allowed
 		}

@@ -113,7 +113,7 @@ func (a *app) protectCommand() *cobra.Command {
 		}
 		request.Start = start()
 		request.Hosts = hosts()
-		setsOrder := request.Start != (wire.StartSpec{})
+		setsOrder := request.Start != (ft.StartSpec{})
 		moveConflicts := all || spec.Count > 0 || setsOrder
 		namesHost := migrateTo != "" || replicaHost != ""
 		needsOneGuest := spec.Restart || namesHost || !a.waitForPlan

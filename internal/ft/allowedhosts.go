@@ -7,16 +7,6 @@ import (
 	"strings"
 )
 
-// GuestHosts says where a mirrored or COLO guest may run, and where it should normally run. It is part of the cluster state.
-type GuestHosts struct {
-	// The hosts to which the guest and its replicas are restricted. Omitted if all hosts are allowed.
-	Allowed AllowedHosts `json:"allowed,omitempty"`
-	// The host on which the guest was protected, or that an operator has chosen since.
-	Preferred HostID `json:"preferred,omitempty"`
-	// The owner has stated that no client needs the guest's address, so the guest may change hosts without it.
-	NoClients bool `json:"no_clients,omitempty"`
-}
-
 // AllowedHosts restricts a guest and its replicas to the hosts that match at least one of its selectors. A selector is the name
 // of a host, or a label such as rack=r1 or licence=windows. An empty list allows all hosts.
 type AllowedHosts []string

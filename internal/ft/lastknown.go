@@ -167,44 +167,6 @@ func (last LastKnownGuest) WithEndRevoked() LastKnownGuest {
 	return last
 }
 
-// PairSettings is the part of a guest's pair metadata that the operator has chosen.
-type PairSettings struct {
-	Mechanism  Mechanism         `json:"mechanism"`             // how the primary and the secondary are kept in sync
-	Separation Level             `json:"separation,omitzero"`   // the level at which their fault domains must differ
-	SeparateBy SeparateBy        `json:"separate_by,omitempty"` // the level and labels in which they must differ, overriding `separation`
-	Pinned     bool              `json:"pinned,omitempty"`      // the secondary must not be moved
-	Migration  *MigrationOptions `json:"migration,omitempty"`   // the pair's own migration options
-	Strict     bool              `json:"strict,omitempty"`      // the guest is paused while memory is copied to a new secondary
-	Autostart  bool              `json:"autostart,omitempty"`   // the guest starts with its host
-	// The guest is failed over automatically only after a watchdog or a fence device has stopped its host.
-	RequireWatchdog bool `json:"require_watchdog,omitempty"`
-	// Whether the guest has an activity log, which shortens the resync after a crash: auto, always or never.
-	ActivityLog LogMode `json:"activity_log,omitempty"`
-}
-
-// Settings extracts the operator's settings from the pair metadata.
-func (m PairMetadata) Settings() PairSettings {
-	s := PairSettings{Mechanism: m.Mechanism, Separation: m.Separation, SeparateBy: m.SeparateBy, Pinned: m.Pinned, Migration: m.Migration}
-	if m.Replication != nil {
-		s.Strict = m.Replication.Strict
-		s.Autostart = m.Replication.Autostart
-		s.RequireWatchdog = m.Replication.RequireWatchdog
-		s.ActivityLog = m.Replication.ActivityLog
-	}
-	return s
-}
-
-// Primary returns the metadata of a primary with these settings that has no secondary.
-func (s PairSettings) Primary(pair string, generation int) PairMetadata {
-	return PairMetadata{
-		Name: pair, Role: RolePrimary, Mechanism: s.Mechanism, Separation: s.Separation, SeparateBy: s.SeparateBy, Pinned: s.Pinned, Migration: s.Migration,
-		Replication: &Replication{
-			Generation: generation, State: ProtectionUnprotected, Strict: s.Strict, Autostart: s.Autostart, RequireWatchdog: s.RequireWatchdog,
-			ActivityLog: s.ActivityLog,
-		},
-	}
-}
-
 // LastKnownChange replaces the LastKnownGuest in a pair's FailoverRecord.
 type LastKnownChange struct {
 	Pair      string         `json:"pair"`

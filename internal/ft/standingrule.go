@@ -35,13 +35,18 @@ type StandingRule struct {
 // Wait returns how long the rule waits before it protects a new guest.
 func (r StandingRule) Wait() time.Duration { return time.Duration(r.WaitS) * time.Second }
 
-// Hosts returns the values that the rule gives each guest that it protects.
-func (r StandingRule) Hosts() GuestHosts {
-	return GuestHosts{Allowed: r.AllowedHosts, NoClients: r.NoClients}
+// Options returns the options that the rule gives each guest that it protects.
+func (r StandingRule) Options() Options {
+	return Options{Start: StartOrder{Priority: r.Priority}, Hosts: GuestHosts{Allowed: r.AllowedHosts, NoClients: r.NoClients}}
 }
 
-// SetsHosts reports whether Hosts differs from the defaults.
-func (r StandingRule) SetsHosts() bool { return len(r.AllowedHosts) > 0 || r.NoClients }
+// WithOptions returns the rule with other options. It ignores those that a rule cannot have, such as a preferred host.
+func (r StandingRule) WithOptions(o Options) StandingRule {
+	r.Priority = o.Start.Priority
+	r.AllowedHosts = o.Hosts.Allowed
+	r.NoClients = o.Hosts.NoClients
+	return r
+}
 
 // String names the rule in a sentence.
 func (r StandingRule) String() string {
@@ -69,7 +74,7 @@ func (r StandingRule) Check() error {
 
 // HasSettingsOf reports whether two rules protect the same guests in the same way, whoever has set them.
 func (r StandingRule) HasSettingsOf(other StandingRule) bool {
-	sameHosts := slices.Equal(r.AllowedHosts, other.AllowedHosts) && r.NoClients == other.NoClients
+	sameHosts := r.Options().Hosts.ChangeTo(other.Options().Hosts) == HostsSpec{}
 	sameProtection := r.Replicas == other.Replicas && r.Priority == other.Priority && sameHosts
 	return r.Pattern == other.Pattern && r.WaitS == other.WaitS && sameProtection
 }

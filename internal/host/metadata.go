@@ -58,9 +58,7 @@ func (h *Host) ChangeSettings(ctx context.Context, uuid string, s ft.PairSetting
 		if g.Pair == nil || g.Pair.Replication == nil {
 			return protect.Refuse(ft.RefusedNotHere, "%s is no longer protected", g.Name)
 		}
-		next, err := g.Pair.Apply(ft.Reconfigure(func(m *ft.Replication) { m.RequireWatchdog, m.ActivityLog = s.RequireWatchdog, s.ActivityLog }))
-		next.Separation = s.Separation
-		next.SeparateBy = s.SeparateBy
+		next, err := g.Pair.WithSettings(s)
 		if err != nil {
 			return err
 		}

@@ -238,7 +238,9 @@ func TestTheNextLeaderProtectsAGuestOnSharedStorageAgain(t *testing.T) {
 			}
 			return nil
 		}
-		earlier := wire.ProtectRequest{Guest: "web", Kind: ft.MechanismMirror, Separation: ft.LevelPod, Hosts: wire.InheritedHosts(ft.GuestHosts{Preferred: "host-a"})}
+		earlier := wire.ProtectRequest{Guest: "web", Kind: ft.MechanismMirror}
+		earlier.Separation = ft.LevelPod
+		earlier.Hosts = ft.GuestHosts{Preferred: "host-a"}.Inherited()
 		saved := operation.Saved{Shared: &operation.SharedSwitch{Protection: earlier, To: "host-b", SecondaryHost: "host-a", Prefer: true}}
 		task := ledger.Task{Action: "switchover", Request: `{"to":"host-b"}`, State: toJSON(t, saved)}
 		goal := &move.Switch{Scope: scopeOfWeb, Routes: []planner.Route{{Pair: "web", Guest: "web", From: "host-a", To: "host-b"}}, Prefer: true}

@@ -53,9 +53,9 @@ func (s *Service) findGuest(ctx context.Context, name string) (ft.Status, ft.Gue
 func guestOf(status *ft.Status, g *ft.GuestStatus, pair *ft.PairStatus) published.Guest {
 	guest := published.Guest{
 		Name: g.Name, UUID: g.UUID, State: string(g.State), Host: string(g.Host), Protection: string(g.Protection), Kind: g.Kind,
-		Replicas: []published.Replica{}, StartAfter: []string{}, AllowedHosts: append([]string{}, g.AllowedHosts...),
-		PreferredHost: string(g.PreferredHost), Problem: g.Reason,
+		Replicas: []published.Replica{}, Problem: g.Reason,
 	}
+	publishOptions(&guest, optionsOf(g, pair), status.Called)
 	if g.Sync != nil {
 		guest.SyncPercent = &g.Sync.Percent
 	}
@@ -68,12 +68,16 @@ func guestOf(status *ft.Status, g *ft.GuestStatus, pair *ft.PairStatus) publishe
 		inSync := r.InSync || slices.Contains(g.Copies, r.Host) // Copies is set for a guest that is shut off.
 		guest.Replicas = append(guest.Replicas, published.Replica{Host: string(r.Host), InSync: inSync})
 	}
-	if pair.Protection != nil {
-		guest.NoClients = pair.Protection.Hosts.NoClients
-		guest.Priority = pair.Protection.Start.Priority
-		for _, earlier := range pair.Protection.Start.After {
-			guest.StartAfter = append(guest.StartAfter, status.Called(earlier))
-		}
-	}
 	return guest
+}
+
+// optionsOf returns the options in the cluster state that the status shows for a guest. pair may be nil.
+func optionsOf(g *ft.GuestStatus, pair *ft.PairStatus) (o ft.Options) {
+	if pair != nil && pair.Protection != nil {
+		o.Start = pair.Protection.Start
+		o.Hosts = pair.Protection.Hosts
+	}
+	o.Hosts.Allowed = g.AllowedHosts
+	o.Hosts.Preferred = g.PreferredHost
+	return o
 }

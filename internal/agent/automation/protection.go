@@ -23,11 +23,7 @@ func (s *Service) ProtectGuest(ctx context.Context, r published.GuestChange[publ
 
 // protectRequest returns the internal request for a desired protection.
 func (p *preview) protectRequest(want published.Protection) wire.ProtectRequest {
-	request := wire.ProtectRequest{
-		Guest: p.guest.Name,
-		Start: wire.StartSpec{Priority: want.Priority, After: want.StartAfter},
-		Hosts: wire.HostsSpec{Allowed: (*ft.AllowedHosts)(want.AllowedHosts), Preferred: (*ft.HostID)(want.PreferredHost), NoClients: want.NoClients},
-	}
+	request := wire.ProtectRequest{Guest: p.guest.Name, OptionsChange: optionsChangeOf(want)}
 	switch {
 	case want.Kind == ft.MechanismCOLO.String():
 		request.Kind = ft.MechanismCOLO

@@ -1,10 +1,8 @@
 package automation
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
@@ -43,21 +41,14 @@ func (s *Service) ListRules(ctx context.Context, _ struct{}) (published.RuleList
 	status, err := s.Cluster.Status(ctx)
 	list := published.RuleList{Rules: []published.Rule{}}
 	for _, rule := range status.Rules {
-		options := published.RuleOptions{Priority: rule.Priority, DelayS: &rule.WaitS, AllowedHosts: rule.AllowedHosts, NoClients: rule.NoClients}
-		if rule.Replicas > 0 {
-			options.Replicas = &rule.Replicas
-		}
-		list.Rules = append(list.Rules, published.Rule{Pattern: rule.Pattern, RuleOptions: options})
+		list.Rules = append(list.Rules, publishedRule(rule))
 	}
 	return list, err
 }
 
 // SetRule implements published.Service.
 func (s *Service) SetRule(ctx context.Context, r published.RuleChange[published.RuleOptions]) (published.Task, error) {
-	rule := ft.StandingRule{
-		Pattern: r.Pattern, Replicas: valueOf(r.Body.Replicas), Priority: r.Body.Priority, AllowedHosts: r.Body.AllowedHosts, NoClients: r.Body.NoClients,
-		WaitS: cmp.Or(valueOf(r.Body.DelayS), int64(ft.DefaultRuleWait/time.Second)),
-	}
+	rule := ruleOf(r.Pattern, r.Body)
 	result, err := s.Cluster.ChangeRules(withOptions(ctx, r.ChangeOptions), wire.RuleRequest{Set: &rule, By: api.Author(ctx), Reason: r.Reason})
 	task := finishedTask("set-rule", "set "+rule.String(), result.Changed, r.ChangeOptions)
 	for _, g := range result.Guests {

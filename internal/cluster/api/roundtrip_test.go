@@ -255,9 +255,9 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.FailoverStatus(ctx, "web") },
 		},
 		{
-			name: "protect", want: call{Name: "protect", Arg: wire.ProtectRequest{Guest: "web", Separation: ft.LevelPod, By: by("ann@ws")}}, gives: wire.Protecting{Pair: "web"},
+			name: "protect", want: call{Name: "protect", Arg: wire.ProtectRequest{Guest: "web", OptionsChange: ft.OptionsChange{SettingsSpec: ft.SettingsSpec{Separation: ft.LevelPod}}, By: by("ann@ws")}}, gives: wire.Protecting{Pair: "web"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.Protect(ctx, wire.ProtectRequest{Guest: "web", Separation: ft.LevelPod, By: "ann@ws"})
+				return c.Protect(ctx, wire.ProtectRequest{Guest: "web", OptionsChange: ft.OptionsChange{SettingsSpec: ft.SettingsSpec{Separation: ft.LevelPod}}, By: "ann@ws"})
 			},
 		},
 		{

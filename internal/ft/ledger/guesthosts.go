@@ -11,7 +11,7 @@ import (
 // the guest's own host. Afterwards only an operator changes it, with a HostsChange or with a switchover that has
 // ft.Failover.Prefer set.
 
-// HostsChange changes one or more fields of a guest's ft.GuestHosts.
+// HostsChange is the stored form of a validated ft.HostsSpec.
 type HostsChange struct {
 	Pair string `json:"pair"`
 	UUID string `json:"uuid"`
@@ -22,18 +22,27 @@ type HostsChange struct {
 	NoClients   *bool           `json:"no_clients,omitempty"` // NoClients is nil if ft.GuestHosts.NoClients does not change.
 }
 
-// Applied returns a guest's hosts after the change.
-func (c *HostsChange) Applied(hosts ft.GuestHosts) ft.GuestHosts {
+// NewHostsChange returns the stored form of a change to a guest's hosts, or nil if it changes nothing.
+func NewHostsChange(pair, uuid string, spec ft.HostsSpec) *HostsChange {
+	given := spec.Applied(ft.GuestHosts{})
+	c := &HostsChange{Pair: pair, UUID: uuid, SetsAllowed: spec.Allowed != nil, Allowed: given.Allowed.Sorted(), Preferred: given.Preferred}
+	c.NoClients = spec.NoClients
+	if c.Spec() == (ft.HostsSpec{}) {
+		return nil
+	}
+	return c
+}
+
+// Spec returns the change that is stored in c.
+func (c *HostsChange) Spec() ft.HostsSpec {
+	spec := ft.HostsSpec{NoClients: c.NoClients}
 	if c.SetsAllowed {
-		hosts.Allowed = c.Allowed
+		spec.Allowed = &c.Allowed
 	}
 	if c.Preferred != "" {
-		hosts.Preferred = c.Preferred
+		spec.Preferred = &c.Preferred
 	}
-	if c.NoClients != nil {
-		hosts.NoClients = *c.NoClients
-	}
-	return hosts
+	return spec
 }
 
 // changeHosts applies Entry.Hosts. It returns ErrSuperseded if the pair no longer belongs to the guest.
@@ -46,7 +55,7 @@ func (l *Ledger) changeHosts(e Entry) error {
 	if record.UUID != change.UUID {
 		return fmt.Errorf("ledger hosts of %s: %w", change.Pair, ErrSuperseded)
 	}
-	record.Hosts = change.Applied(record.Hosts)
+	record.Hosts = change.Spec().Applied(record.Hosts)
 	l.setRecord(record)
 	return nil
 }

@@ -1,6 +1,10 @@
 package wire
 
-import "ftagent/internal/ft"
+import (
+	"cmp"
+
+	"ftagent/internal/ft"
+)
 
 // Configuration is what operators have requested of the cluster. "ftctl export" writes it to a file, and "ftctl apply" compares it
 // with one.
@@ -42,6 +46,11 @@ type ConfiguredGuest struct {
 // IsProtected reports whether the guest is mirrored or a COLO pair.
 func (g *ConfiguredGuest) IsProtected() bool { return g.Pair != "" }
 
+// Options returns the options of a protected guest. Its settings are zero if no host has reported them yet.
+func (g *ConfiguredGuest) Options() ft.Options {
+	return ft.Options{Settings: *cmp.Or(g.Settings, &ft.PairSettings{}), Start: ft.StartOrder{Priority: g.Priority, After: g.After}, Hosts: g.Hosts}
+}
+
 // ConfiguredPair is a replicated pair, which consists of two separate guests.
 type ConfiguredPair struct {
 	Name string `json:"name"`
@@ -63,10 +72,10 @@ type GuestChanges struct {
 
 // GuestChange is the part of GuestChanges for one guest.
 type GuestChange struct {
-	Pair  string    `json:"pair"`
-	UUID  string    `json:"uuid"`
-	Start StartSpec `json:"start,omitzero"`
-	Hosts HostsSpec `json:"hosts,omitzero"`
+	Pair  string       `json:"pair"`
+	UUID  string       `json:"uuid"`
+	Start ft.StartSpec `json:"start,omitzero"`
+	Hosts ft.HostsSpec `json:"hosts,omitzero"`
 }
 
 // GuestsChanged is the response to GuestChanges, and to its dry run. It has one result for each change, in the same order.

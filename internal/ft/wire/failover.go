@@ -114,20 +114,9 @@ type ProtectRequest struct {
 	// Kind is the kind of pair. The zero value, MechanismReplicated, means "not set" and selects the kind in protect.kind.
 	Kind ft.Mechanism `json:"kind,omitzero"`
 	// Host is the host that runs the guest. If it is empty, the leader searches for the guest.
-	Host       ft.HostID     `json:"host,omitempty"`
-	Strict     bool          `json:"strict,omitempty"`
-	Separation ft.Level      `json:"separation,omitzero"`
-	SeparateBy ft.SeparateBy `json:"separate_by,omitempty"`
-	// RequireWatchdog allows an automatic failover of a mirrored guest only after a watchdog or a fence device has stopped its
-	// host.
-	RequireWatchdog bool `json:"require_watchdog,omitempty"`
-	// ActivityLog determines when a mirrored guest has an activity log: auto, always or never. If it is omitted, the current
-	// mode is kept.
-	ActivityLog ft.LogMode `json:"activity_log,omitempty"`
-	// Start changes the guest's position in the start order, even if the guest is already protected.
-	Start StartSpec `json:"start,omitzero"`
-	// Hosts changes the guest's allowed hosts and its preferred host, even if the guest is already protected.
-	Hosts HostsSpec `json:"hosts,omitzero"`
+	Host ft.HostID `json:"host,omitempty"`
+	// For a guest that is already protected, Protect applies the start order and the hosts, and ChangeProtection the settings and the hosts.
+	ft.OptionsChange
 	// To is the host that will later be requested for the secondary, or empty for any host. This request only checks it.
 	To ft.HostID `json:"to,omitempty"`
 	// PreviewReplicas asks for the images that the guest's new replicas would have, if the guest gets this many replicas in all.

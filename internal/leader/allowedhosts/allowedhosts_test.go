@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 )
 
 func TestWantedHosts(t *testing.T) {
@@ -15,19 +14,19 @@ func TestWantedHosts(t *testing.T) {
 	allowed := func(selectors ...string) *ft.AllowedHosts { return new(ft.AllowedHosts(selectors)) }
 	tests := []struct {
 		name string
-		spec wire.HostsSpec
+		spec ft.HostsSpec
 		want string
 	}{
-		{name: "a repetition after a host has left", spec: wire.HostsSpec{Allowed: allowed("gone", "a"), Preferred: new(ft.HostID("gone"))}, want: "a,gone prefers gone"},
-		{name: "a duplicate", spec: wire.HostsSpec{Allowed: allowed("c", "b", "c")}, want: "b,c prefers gone"},
-		{name: "both are cleared", spec: wire.HostsSpec{Allowed: allowed(), Preferred: new(ft.HostID(""))}, want: " prefers b"},
-		{name: "a misspelt host", spec: wire.HostsSpec{Allowed: allowed("a", "b", "cc")}, want: `"cc" matches no host`},
-		{name: "a witness", spec: wire.HostsSpec{Allowed: allowed("a", "w")}, want: `"w" matches no host`},
-		{name: "one host", spec: wire.HostsSpec{Allowed: allowed("a")}, want: "fewer than two hosts"},
-		{name: "one rack", spec: wire.HostsSpec{Allowed: allowed("rack=1")}, want: "leave no place for a replica"},
-		{name: "a preferred host outside", spec: wire.HostsSpec{Preferred: new(ft.HostID("c"))}, want: "c is not among the allowed hosts"},
-		{name: "inherited values", spec: wire.InheritedHosts(ft.GuestHosts{Allowed: *allowed("x"), Preferred: "y"}), want: "x prefers y"},
-		{name: "a malformed inherited value", spec: wire.InheritedHosts(ft.GuestHosts{Allowed: *allowed("x y")}), want: "neither the name of a host"},
+		{name: "a repetition after a host has left", spec: ft.HostsSpec{Allowed: allowed("gone", "a"), Preferred: new(ft.HostID("gone"))}, want: "a,gone prefers gone"},
+		{name: "a duplicate", spec: ft.HostsSpec{Allowed: allowed("c", "b", "c")}, want: "b,c prefers gone"},
+		{name: "both are cleared", spec: ft.HostsSpec{Allowed: allowed(), Preferred: new(ft.HostID(""))}, want: " prefers b"},
+		{name: "a misspelt host", spec: ft.HostsSpec{Allowed: allowed("a", "b", "cc")}, want: `"cc" matches no host`},
+		{name: "a witness", spec: ft.HostsSpec{Allowed: allowed("a", "w")}, want: `"w" matches no host`},
+		{name: "one host", spec: ft.HostsSpec{Allowed: allowed("a")}, want: "fewer than two hosts"},
+		{name: "one rack", spec: ft.HostsSpec{Allowed: allowed("rack=1")}, want: "leave no place for a replica"},
+		{name: "a preferred host outside", spec: ft.HostsSpec{Preferred: new(ft.HostID("c"))}, want: "c is not among the allowed hosts"},
+		{name: "inherited values", spec: ft.GuestHosts{Allowed: *allowed("x"), Preferred: "y"}.Inherited(), want: "x prefers y"},
+		{name: "a malformed inherited value", spec: ft.GuestHosts{Allowed: *allowed("x y")}.Inherited(), want: "neither the name of a host"},
 	}
 	for _, test := range tests {
 		hosts, err := WantedHosts(&s, current, "b", test.spec)

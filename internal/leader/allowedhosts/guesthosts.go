@@ -6,7 +6,6 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 	"ftagent/internal/planner"
 )
 
@@ -24,16 +23,10 @@ func HostsFor(v *ft.View, controls ft.Controls, guest ft.Pair) *ft.Snapshot {
 // WantedHosts applies a request to a guest's current allowed and preferred hosts, and returns the result. s is the result of
 // HostsFor, and guestHost is where the guest is now.
 // Only values that change are compared with the cluster, so a request can be repeated after a host has left.
-func WantedHosts(s *ft.Snapshot, current ft.GuestHosts, guestHost ft.HostID, spec wire.HostsSpec) (ft.GuestHosts, error) {
-	wanted := current
+func WantedHosts(s *ft.Snapshot, current ft.GuestHosts, guestHost ft.HostID, spec ft.HostsSpec) (ft.GuestHosts, error) {
+	wanted := spec.Applied(current)
 	if spec.Allowed != nil {
-		wanted.Allowed = spec.Allowed.Sorted()
-	}
-	if spec.Preferred != nil {
-		wanted.Preferred = *spec.Preferred
-	}
-	if spec.NoClients != nil {
-		wanted.NoClients = *spec.NoClients
+		wanted.Allowed = wanted.Allowed.Sorted()
 	}
 	if wanted.Preferred == "" {
 		wanted.Preferred = guestHost

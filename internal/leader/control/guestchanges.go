@@ -38,7 +38,7 @@ func (b API) ChangeGuests(ctx context.Context, r wire.GuestChanges) (wire.Guests
 			return resp, err
 		}
 		resp.Results[i].Note = note
-		if change.Start != (wire.StartSpec{}) {
+		if change.Start != (ft.StartSpec{}) {
 			orders[change.Pair] = order
 			starts = append(starts, ft.StartChange{Pair: change.Pair, Start: order})
 		}
@@ -62,7 +62,7 @@ func (l *Controller) changeGuest(ctx context.Context, v *ft.View, orders ft.Star
 	if order, err = checkedStart(v, orders, ft.StartChange{Pair: change.Pair, Start: record.Start}, change.Start); err != nil {
 		return order, "", err
 	}
-	resp, err := l.changeHosts(ctx, v, change.Pair, wire.ProtectRequest{Hosts: change.Hosts, By: by})
+	resp, err := l.changeHosts(ctx, v, change.Pair, wire.ProtectRequest{OptionsChange: ft.OptionsChange{Hosts: change.Hosts}, By: by})
 	return order, resp.Note, err
 }
 

@@ -22,7 +22,7 @@ import (
 // changeHosts applies the hosts of a request to a protected guest, and describes the result, also in a dry run. The response has
 // no Target if pair is empty or the request names no hosts.
 func (l *Controller) changeHosts(ctx context.Context, v *ft.View, pair string, r wire.ProtectRequest) (wire.OperationResponse, error) {
-	if pair == "" || r.Hosts == (wire.HostsSpec{}) {
+	if pair == "" || r.Hosts == (ft.HostsSpec{}) {
 		return wire.OperationResponse{}, nil
 	}
 	change, err := l.hostsChangeOf(v, pair, r)
@@ -31,13 +31,11 @@ func (l *Controller) changeHosts(ctx context.Context, v *ft.View, pair string, r
 	}
 	hosts := l.FailoverRecord(pair).Hosts
 	if change != nil {
-		hosts = change.Applied(hosts)
+		hosts = change.Spec().Applied(hosts)
 	}
-	all := ledger.HostsChange{SetsAllowed: true, Allowed: hosts.Allowed, Preferred: hosts.Preferred}
-	if r.Hosts.NoClients != nil {
-		all.NoClients = &hosts.NoClients
-	}
-	resp := wire.OperationResponse{Changed: change != nil, Target: pair, Text: r.Guest + " " + describeHostsChange(&all)}
+	described := r.Hosts
+	described.Allowed, described.Preferred = &hosts.Allowed, &hosts.Preferred
+	resp := wire.OperationResponse{Changed: change != nil, Target: pair, Text: r.Guest + " " + described.Text()}
 	if p := ft.PairByName(v.Snapshot.Pairs, pair); p != nil {
 		resp.Note = outsideAllowedNote(&v.Snapshot, *p, hosts.Allowed)
 	}
@@ -70,8 +68,8 @@ func (l *Controller) pairOfUnreportedGuest(v *ft.View, name string) string {
 
 // wantedHosts validates a request for allowed and preferred hosts, and returns the values that would result. Of guest,
 // it uses only the separation.
-func (l *Controller) wantedHosts(v *ft.View, guest ft.Pair, current ft.GuestHosts, guestHost ft.HostID, spec wire.HostsSpec) (ft.GuestHosts, error) {
-	if spec == (wire.HostsSpec{}) {
+func (l *Controller) wantedHosts(v *ft.View, guest ft.Pair, current ft.GuestHosts, guestHost ft.HostID, spec ft.HostsSpec) (ft.GuestHosts, error) {
+	if spec == (ft.HostsSpec{}) {
 		return current, nil
 	}
 	return allowedhosts.WantedHosts(allowedhosts.HostsFor(v, l.Voter.Ledger().Controls, guest), current, guestHost, spec)
@@ -82,21 +80,20 @@ func (l *Controller) wantedHosts(v *ft.View, guest ft.Pair, current ft.GuestHost
 func (l *Controller) hostsChangeOf(v *ft.View, pair string, r wire.ProtectRequest) (*ledger.HostsChange, error) {
 	record := l.FailoverRecord(pair)
 	guest := ft.Pair{Separation: r.Separation, SeparateBy: r.SeparateBy}
-	if r.Separation == ft.LevelUnset && len(r.SeparateBy) == 0 {
+	if !r.SetsSeparation() {
 		guest = *cmp.Or(ft.PairByName(v.Snapshot.Pairs, pair), &guest)
 	}
 	wanted, err := l.wantedHosts(v, guest, record.Hosts, record.Host, r.Hosts)
 	if err != nil {
 		return nil, err
 	}
-	change := hostsChangeBetween(record.Hosts, wanted)
+	change := ledger.NewHostsChange(pair, record.UUID, record.Hosts.ChangeTo(wanted))
 	if change == nil {
 		return nil, nil
 	}
 	if record.Revision == 0 {
 		return nil, noRecordYet(v, pair)
 	}
-	change.Pair, change.UUID = pair, record.UUID
 	return change, nil
 }
 
@@ -105,49 +102,14 @@ func noRecordYet(v *ft.View, pair string) error {
 	return &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state has no record of " + v.Snapshot.Called(pair) + " yet", Hint: "try again when it is running", NotApplied: true}
 }
 
-// hostsChangeBetween returns the change from one value to another, without the guest's identity. It returns nil if they are equal.
-func hostsChangeBetween(current, wanted ft.GuestHosts) *ledger.HostsChange {
-	var change ledger.HostsChange
-	if !slices.Equal(current.Allowed, wanted.Allowed) {
-		change.SetsAllowed, change.Allowed = true, wanted.Allowed
-	}
-	if current.Preferred != wanted.Preferred {
-		change.Preferred = wanted.Preferred
-	}
-	if current.NoClients != wanted.NoClients {
-		change.NoClients = &wanted.NoClients
-	}
-	if !change.SetsAllowed && change.Preferred == "" && change.NoClients == nil {
-		return nil
-	}
-	return &change
-}
-
 // storeHosts commits a change, which may be nil, together with an event that describes it.
 func (l *Controller) storeHosts(ctx context.Context, v *ft.View, change *ledger.HostsChange, by string) error {
 	if change == nil {
 		return nil
 	}
-	event := ft.Event{Kind: ft.EventOperator, Pair: change.Pair, Text: v.Snapshot.Called(change.Pair) + " " + describeHostsChange(change)}
+	event := ft.Event{Kind: ft.EventOperator, Pair: change.Pair, Text: v.Snapshot.Called(change.Pair) + " " + change.Spec().Text()}
 	entry := ledger.Entry{Kind: ledger.EntryObserved, AuditInfo: ft.AuditInfo{By: by}, Hosts: change, Events: []ft.Event{event}}
 	return loop.WriteFault(l.Write(ctx, entry), "the allowed and preferred hosts were changed")
-}
-
-// describeHostsChange returns a text that can follow the guest's name.
-func describeHostsChange(change *ledger.HostsChange) string {
-	var parts []string
-	if change.SetsAllowed {
-		parts = append(parts, "is allowed on "+cmp.Or(change.Allowed.String(), "all hosts"))
-	}
-	if change.Preferred != "" {
-		parts = append(parts, "prefers "+string(change.Preferred))
-	}
-	if change.NoClients != nil && *change.NoClients {
-		parts = append(parts, "has no clients that need its address")
-	} else if change.NoClients != nil {
-		parts = append(parts, "may have clients that need its address")
-	}
-	return strings.Join(parts, " and ")
 }
 
 // outsideAllowedNote returns a sentence that names the copies of a guest that a restriction excludes. It returns an empty string
@@ -163,14 +125,9 @@ func outsideAllowedNote(s *ft.Snapshot, pair ft.Pair, allowed ft.AllowedHosts) s
 
 // firstHostsChange returns the change that accompanies the beginning of a guest's protection. It returns nil if the guest has the
 // ledger's defaults: it is not restricted, prefers its own host, and may have clients.
-func firstHostsChange(pair string, guest ft.Instance, validated wire.HostsSpec) *ledger.HostsChange {
-	wanted := ft.GuestHosts{Allowed: validated.AllowedHosts(), Preferred: *cmp.Or(validated.Preferred, &guest.Host)}
-	wanted.NoClients = validated.NoClients != nil && *validated.NoClients
-	change := hostsChangeBetween(ft.GuestHosts{Preferred: guest.Host}, wanted)
-	if change != nil {
-		change.Pair, change.UUID = pair, guest.UUID
-	}
-	return change
+func firstHostsChange(pair string, guest ft.Instance, validated ft.HostsSpec) *ledger.HostsChange {
+	defaults := ft.GuestHosts{Preferred: guest.Host}
+	return ledger.NewHostsChange(pair, guest.UUID, defaults.ChangeTo(validated.Applied(defaults)))
 }
 
 // changeProtected answers a request to protect a guest that is already protected. It applies the start order and the hosts of the
@@ -180,7 +137,7 @@ func (l *Controller) changeProtected(ctx context.Context, v *ft.View, pair strin
 	if err != nil {
 		return resp, err
 	}
-	if r.Start != (wire.StartSpec{}) {
+	if r.Start != (ft.StartSpec{}) {
 		resp, err = l.changeStartOrder(ctx, v, pair, r)
 	} else {
 		resp, err = l.protectAgain(ctx, v, pair, r)

@@ -1,11 +1,9 @@
 package control
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
@@ -53,7 +51,7 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 		resp.Changed = true
 	}
 	if resp.Changed {
-		message := fmt.Sprintf("the settings of %s are changed to %s", v.Snapshot.Called(protected.Pair), describeSettings(r))
+		message := fmt.Sprintf("the settings of %s are changed to %s", v.Snapshot.Called(protected.Pair), r.Flags())
 		l.recordCommand(ctx, r.By, ft.Event{Pair: protected.Pair, Text: message})
 	}
 	l.awaitReports(ctx, func(v *ft.View) bool { return settingsToChange(v, protected.Pair, r) == nil })
@@ -61,24 +59,6 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 	resp, err = l.changeHosts(ctx, &v, protected.Pair, r)
 	resp.Changed = resp.Changed || changedSettings
 	return resp, err
-}
-
-// describeSettings returns the settings of a pair that a request changes, as the flags of ftctl protect.
-func describeSettings(r wire.ProtectRequest) string {
-	var flags []string
-	if r.Separation != ft.LevelUnset {
-		flags = append(flags, "--separation "+r.Separation.String())
-	}
-	if len(r.SeparateBy) > 0 {
-		flags = append(flags, "--separate-by "+strings.Join(r.SeparateBy, ","))
-	}
-	if r.RequireWatchdog {
-		flags = append(flags, "--require-watchdog")
-	}
-	if r.ActivityLog != "" {
-		flags = append(flags, "--activity-log "+string(r.ActivityLog))
-	}
-	return strings.Join(flags, " ")
 }
 
 // checkLogMode returns an error if a guest with this kind of protection cannot use the requested mode of the activity log.
@@ -109,19 +89,10 @@ func settingsToChange(v *ft.View, pair string, r wire.ProtectRequest) (all []wan
 				continue
 			}
 			current := g.Pair.Settings()
-			desired := g.Pair.Settings()
-			desired.ActivityLog = cmp.Or(r.ActivityLog, desired.ActivityLog)
-			if r.RequireWatchdog {
-				desired.RequireWatchdog = true
-			}
-			if r.Separation != ft.LevelUnset || len(r.SeparateBy) > 0 {
-				desired.Separation = r.Separation
-				desired.SeparateBy = r.SeparateBy
-			}
-			sameSeparation := desired.Separation == current.Separation && slices.Equal(desired.SeparateBy, current.SeparateBy)
+			desired := r.SettingsSpec.Applied(current)
 			switch {
 			// The instance already has the desired settings.
-			case sameSeparation && desired.RequireWatchdog == current.RequireWatchdog && desired.ActivityLog == current.ActivityLog:
+			case !r.DiffersFrom(current):
 			case g.Pair.Role == ft.RolePrimary:
 				all = slices.Insert(all, 0, wantedSettings{hv.Host, desired})
 			default:

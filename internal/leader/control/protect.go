@@ -90,7 +90,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if err != nil {
 		return wire.Protecting{}, err
 	}
-	r.Hosts = wire.InheritedHosts(hosts)
+	r.Hosts = hosts.Inherited()
 	pair.AllowedHosts = hosts.Allowed
 	pair.Namesakes = view.Namesakes(&v, pair)
 	spec, err := l.checkProtectable(ctx, &v, pair, r.To)
@@ -133,8 +133,8 @@ func (l *Controller) makePrimary(ctx context.Context, v *ft.View, protecting wir
 	name := protecting.Pair
 	host := protecting.Host
 	guest := ft.Instance{Domain: g.Name, Host: host, UUID: g.UUID}
-	settings := ft.PairSettings{Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy, Strict: r.Strict, RequireWatchdog: r.RequireWatchdog}
-	settings.ActivityLog = r.ActivityLog
+	settings := r.Applied(ft.Options{}).Settings
+	settings.Mechanism = r.Kind
 	baseGeneration, err := l.beginProtection(ctx, v, name, guest, settings, r)
 	if err != nil {
 		return err

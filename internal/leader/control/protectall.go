@@ -33,7 +33,7 @@ func (b API) ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.Pro
 		return wire.ProtectAll{}, err
 	}
 	if len(r.AllowedHosts) > 0 {
-		if _, err := l.wantedHosts(&v, ft.Pair{}, ft.GuestHosts{}, "", wire.HostsSpec{Allowed: &r.AllowedHosts}); err != nil {
+		if _, err := l.wantedHosts(&v, ft.Pair{}, ft.GuestHosts{}, "", ft.HostsSpec{Allowed: &r.AllowedHosts}); err != nil {
 			return wire.ProtectAll{}, err
 		}
 	}

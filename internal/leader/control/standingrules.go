@@ -81,12 +81,9 @@ func (l *Controller) previewRule(committed ledger.Ledger, rule ft.StandingRule) 
 	if err := checkRule(&committed, rule); err != nil {
 		return resp, err
 	}
-	if rule.SetsHosts() {
-		spec := wire.InheritedHosts(rule.Hosts())
-		spec.Inherited = false // The operator has just typed these values, so they are validated.
-		if _, err := l.wantedHosts(&v, ft.Pair{}, previous.Hosts(), "", spec); err != nil {
-			return resp, err
-		}
+	hosts := ft.GuestHosts{}.ChangeTo(rule.Options().Hosts)
+	if _, err := l.wantedHosts(&v, ft.Pair{}, previous.Options().Hosts, "", hosts); err != nil {
+		return resp, err
 	}
 	survey := protectSurvey{view: &v, request: wire.ProtectAllRequest{Kind: ft.MechanismMirror}, names: lookup.NewPairNames(&v)}
 	domains := map[ft.HostID]ft.Domain{}

@@ -19,15 +19,15 @@ import (
 
 // wantedStart applies an operator's --priority and --after to a pair's current start order, and returns the result. It returns
 // an error if the new order is not valid.
-func (l *Controller) wantedStart(v *ft.View, pair string, current ft.StartOrder, spec wire.StartSpec) (ft.StartOrder, error) {
-	if spec == (wire.StartSpec{}) {
+func (l *Controller) wantedStart(v *ft.View, pair string, current ft.StartOrder, spec ft.StartSpec) (ft.StartOrder, error) {
+	if spec == (ft.StartSpec{}) {
 		return current, nil
 	}
 	return checkedStart(v, assess.StartOrders(l.Voter.Ledger().FailoverRecords), ft.StartChange{Pair: pair, Start: current}, spec)
 }
 
 // checkedStart is wantedStart for a cluster in which the other guests have the given start orders.
-func checkedStart(v *ft.View, others ft.StartOrders, current ft.StartChange, spec wire.StartSpec) (ft.StartOrder, error) {
+func checkedStart(v *ft.View, others ft.StartOrders, current ft.StartChange, spec ft.StartSpec) (ft.StartOrder, error) {
 	if spec.After != nil {
 		pairs, err := awaitedPairs(v, current.Pair, *spec.After)
 		if err != nil {

@@ -86,29 +86,26 @@ func (w *work) changesFor(s *operation.State, steps []desired.GuestStep) *guestC
 	c := &guestChanges{}
 	for _, step := range steps {
 		change := wire.GuestChange{Pair: step.Current.Pair, UUID: step.Current.UUID, Start: step.Start, Hosts: step.Hosts}
-		if step.SetsSeparation { // The allowed hosts must fit the separation, so the leader gets both together.
-			c.metadata, change.Hosts = append(c.metadata, w.separationRequest(s, step)), wire.HostsSpec{}
+		if step.SetsSettings() { // The allowed hosts must fit the separation, so the leader gets both together.
+			c.metadata, change.Hosts = append(c.metadata, w.settingsRequest(s, step)), ft.HostsSpec{}
 		}
-		if step.SetsAutostart {
+		if step.Autostart != nil {
 			c.metadata = append(c.metadata, w.autostartRequest(s, step))
 		}
-		if change.Start == (wire.StartSpec{}) && change.Hosts == (wire.HostsSpec{}) {
+		if change.Start == (ft.StartSpec{}) && change.Hosts == (ft.HostsSpec{}) {
 			continue
 		}
 		line := step.Entry.Line
 		if change.Hosts.Allowed != nil {
-			line = step.Entry.AllowedHosts.Line
+			line = step.Entry.Options.AllowedLine
 		}
 		c.bulk = append(c.bulk, bulkChange{request{line: line, guest: w.refOf(step)}, change})
 	}
 	return c
 }
 
-func (w *work) separationRequest(s *operation.State, step desired.GuestStep) request {
-	change := wire.ProtectRequest{Guest: step.Current.Name, Hosts: step.Hosts, Separation: step.Settings.Separation, SeparateBy: step.Settings.SeparateBy, By: s.By}
-	if len(change.SeparateBy) == 0 { // A request without a level changes nothing. The level host never overrides the policy.
-		change.Separation = cmp.Or(change.Separation, ft.LevelHost)
-	}
+func (w *work) settingsRequest(s *operation.State, step desired.GuestStep) request {
+	change := wire.ProtectRequest{Guest: step.Current.Name, OptionsChange: ft.OptionsChange{SettingsSpec: step.SettingsSpec, Hosts: step.Hosts}, By: s.By}
 	return request{line: step.Entry.Line, guest: w.refOf(step), send: func(ctx context.Context) ([]string, error) {
 		_, err := w.leader.ChangeProtection(ctx, change)
 		return nil, err
@@ -117,7 +114,7 @@ func (w *work) separationRequest(s *operation.State, step desired.GuestStep) req
 
 func (w *work) autostartRequest(s *operation.State, step desired.GuestStep) request {
 	change := wire.PowerRequest{Pair: step.Current.Pair, Do: wire.PowerNoAutostart, By: s.By}
-	if step.Settings.Autostart {
+	if *step.Autostart {
 		change.Do = wire.PowerAutostart
 	}
 	return request{line: step.Entry.Autostart.Line, guest: w.refOf(step), send: func(ctx context.Context) ([]string, error) {

@@ -169,9 +169,10 @@ func (w *work) replicaChecks() (all []request) {
 
 // checkedHosts returns the hosts of a step for a dry run. The leader validates no inherited values, so the preferred host is then
 // omitted. Compare has already validated the preferred host.
-func checkedHosts(step desired.GuestStep) wire.HostsSpec {
+func checkedHosts(step desired.GuestStep) ft.HostsSpec {
 	if step.Hosts.Inherited {
-		return wire.HostsSpec{Allowed: step.Hosts.Allowed, NoClients: step.Hosts.NoClients}
+		step.Hosts.Preferred = nil
+		step.Hosts.Inherited = false
 	}
 	return step.Hosts
 }

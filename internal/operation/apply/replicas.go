@@ -148,10 +148,10 @@ func awaitReported(ctx context.Context, r *operation.Run, guests []*replicas.Gue
 
 // protectRequest returns the request that begins a guest's protection. It includes the priority, by which guests get capacity.
 func protectRequest(step desired.GuestStep) wire.ProtectRequest {
-	start := wire.StartSpec{Priority: step.Start.Priority}
-	request := wire.ProtectRequest{Guest: step.Current.Name, Host: step.Current.Host, Kind: step.Kind, Start: start, Hosts: step.Hosts}
-	if !step.Current.IsProtected() {
-		request.Separation, request.SeparateBy = step.Settings.Separation, step.Settings.SeparateBy
+	request := wire.ProtectRequest{Guest: step.Current.Name, Host: step.Current.Host, Kind: step.Kind, OptionsChange: step.OptionsChange}
+	request.Start.After = nil
+	if step.Current.IsProtected() { // settingsRequest changes its settings.
+		request.SettingsSpec = ft.SettingsSpec{}
 	}
 	return request
 }

@@ -42,6 +42,14 @@ func (f Field[T]) Or(current T) T {
 	return current
 }
 
+// orNil returns the file's value, or nil if the file omits it.
+func (f Field[T]) orNil() *T {
+	if f.IsSet() {
+		return &f.Value
+	}
+	return nil
+}
+
 // Setting is the desired value of a cluster setting.
 type Setting struct {
 	Key   string
@@ -51,14 +59,12 @@ type Setting struct {
 
 // Rule is the desired state of a standing rule.
 type Rule struct {
-	Pattern      string
-	Line         int
-	Absent       bool
-	Replicas     Field[int] // The value 0 stands for the setting protect.replicas.
-	Priority     Field[int]
-	Delay        Field[time.Duration]
-	AllowedHosts Field[ft.AllowedHosts]
-	NoClients    Field[bool]
+	Pattern  string
+	Line     int
+	Absent   bool
+	Replicas Field[int] // The value 0 stands for the setting protect.replicas.
+	Delay    Field[time.Duration]
+	Options  Options
 }
 
 // Exemption names the guests that no standing rule may protect.
@@ -76,18 +82,15 @@ type Separation struct {
 
 // Guest is the desired protection of a guest.
 type Guest struct {
-	Name          string // Name is the guest's name in libvirt, or its UUID.
-	Line          int
-	Absent        bool // Absent is true if the guest must not be protected.
-	Kind          Field[ft.Mechanism]
-	Replicas      Field[int]
-	Priority      Field[int]
-	After         Field[[]string]
-	AllowedHosts  Field[ft.AllowedHosts]
-	PreferredHost Field[ft.HostID]
-	NoClients     Field[bool]
-	Autostart     Field[bool]
-	Separation    Separation
+	Name       string // Name is the guest's name in libvirt, or its UUID.
+	Line       int
+	Absent     bool // Absent is true if the guest must not be protected.
+	Kind       Field[ft.Mechanism]
+	Replicas   Field[int]
+	After      Field[[]string]
+	Options    Options
+	Autostart  Field[bool]
+	Separation Separation
 }
 
 // Group is the desired state of a group.

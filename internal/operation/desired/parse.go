@@ -1,7 +1,6 @@
 package desired
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -179,14 +178,11 @@ func (r *reader) checkRemoval(e entry) {
 func (r *reader) rule(e entry) Rule {
 	rule := Rule{Line: e.line}
 	e.key = "a rule"
-	r.fields(e, "pattern", map[string]func(entry){
-		"pattern":       func(e entry) { rule.Pattern = r.pattern(e) },
-		"state":         func(e entry) { rule.Absent = r.isAbsent(e) },
-		"replicas":      func(e entry) { rule.Replicas = r.ruleReplicas(e) },
-		"priority":      func(e entry) { rule.Priority = r.number(e, -ft.PriorityMax, ft.PriorityMax) },
-		"delay":         func(e entry) { rule.Delay = r.delay(e) },
-		"allowed_hosts": func(e entry) { rule.AllowedHosts = r.allowedHosts(e) },
-		"no_clients":    func(e entry) { rule.NoClients = r.boolean(e) },
+	r.fieldsWithOptions(e, "pattern", &rule.Options, map[string]func(entry){
+		"pattern":  func(e entry) { rule.Pattern = r.pattern(e) },
+		"state":    func(e entry) { rule.Absent = r.isAbsent(e) },
+		"replicas": func(e entry) { rule.Replicas = r.ruleReplicas(e) },
+		"delay":    func(e entry) { rule.Delay = r.delay(e) },
 	})
 	return rule
 }
@@ -215,40 +211,16 @@ func (r *reader) delay(e entry) Field[time.Duration] {
 	return Field[time.Duration]{delay, e.line}
 }
 
-// allowedHosts reads a list of selectors. As with --allowed-hosts, commas separate them too.
-func (r *reader) allowedHosts(e entry) Field[ft.AllowedHosts] {
-	for _, n := range append([]*yaml.Node{e.value}, e.value.Content...) {
-		if n.Kind == yaml.MappingNode && len(n.Content) > 0 {
-			r.problems.addf(n.Line, "%s must list hosts and labels; write a label as %s=%s", e.key, n.Content[0].Value, cmp.Or(n.Content[1].Value, "VALUE"))
-			return Field[ft.AllowedHosts]{}
-		}
-	}
-	names := r.names(e)
-	var allowed ft.AllowedHosts
-	for _, name := range names.Value {
-		for selector := range strings.SplitSeq(name, ",") {
-			allowed = append(allowed, strings.TrimSpace(selector))
-		}
-	}
-	if err := allowed.Check(); err != nil {
-		r.problems.addf(e.line, "%v", err)
-	}
-	return Field[ft.AllowedHosts]{allowed.Sorted(), names.Line}
-}
-
 func (r *reader) guest(e entry) Guest {
 	guest := Guest{Line: e.line}
 	e.key = "a guest"
-	r.fields(e, "name", map[string]func(entry){
+	r.fieldsWithOptions(e, "name", &guest.Options, map[string]func(entry){
 		"name":           func(e entry) { guest.Name = r.text(e).Value },
 		"state":          func(e entry) { guest.Absent = r.isAbsent(e) },
 		"kind":           func(e entry) { guest.Kind = r.kind(e) },
 		"replicas":       func(e entry) { guest.Replicas = r.number(e, 1, ft.MaxReplicas) },
-		"priority":       func(e entry) { guest.Priority = r.number(e, -ft.PriorityMax, ft.PriorityMax) },
 		"after":          func(e entry) { guest.After = r.names(e) },
-		"allowed_hosts":  func(e entry) { guest.AllowedHosts = r.allowedHosts(e) },
-		"preferred_host": func(e entry) { guest.PreferredHost = Field[ft.HostID]{ft.HostID(r.text(e).Value), e.line} },
-		"no_clients":     func(e entry) { guest.NoClients = r.boolean(e) },
+		"preferred_host": func(e entry) { r.preferredHost(e, &guest.Options) },
 		"autostart":      func(e entry) { guest.Autostart = r.boolean(e) },
 		"separation":     func(e entry) { r.separationLevel(e, &guest.Separation) },
 		"separate_by":    func(e entry) { r.separationLabels(e, &guest.Separation) },

@@ -169,19 +169,14 @@ func (c *comparison) compareRule(rule Rule, before ft.StandingRule, exists bool)
 		change.Action = Add
 		before.WaitS = int64(ft.DefaultRuleWait / time.Second)
 	}
-	after := ft.StandingRule{
-		Pattern: rule.Pattern, Replicas: rule.Replicas.Or(before.Replicas), Priority: rule.Priority.Or(before.Priority),
-		WaitS: int64(rule.Delay.Or(before.Wait()) / time.Second), AllowedHosts: rule.AllowedHosts.Or(before.AllowedHosts),
-		NoClients: rule.NoClients.Or(before.NoClients),
-	}
+	after := ft.StandingRule{Pattern: rule.Pattern, Replicas: rule.Replicas.Or(before.Replicas), WaitS: int64(rule.Delay.Or(before.Wait()) / time.Second)}
+	after = after.WithOptions(rule.Options.Change.Applied(before.Options()))
 	old, wanted := exportRule(before), exportRule(after)
 	change.compare("replicas", old.Replicas, wanted.Replicas)
 	change.compare("priority", old.Priority, wanted.Priority)
 	change.compare("delay", old.Delay, wanted.Delay)
 	change.compare("allowed_hosts", old.AllowedHosts, wanted.AllowedHosts)
-	if old.NoClients != wanted.NoClients {
-		change.compare("no_clients", old.NoClients, wanted.NoClients)
-	}
+	change.compareOptions(before.Options(), after.Options())
 	if len(change.Values) == 0 {
 		return
 	}

@@ -18,16 +18,16 @@ type GuestStep struct {
 	Kind    ft.Mechanism
 	// RequestsReplicas is true if the guest needs a request for Entry.Replicas, or for the default number if that is not set.
 	RequestsReplicas bool
-	// Start and Hosts have only the values that change.
-	Start wire.StartSpec
-	Hosts wire.HostsSpec
-	// Settings has the guest's separation and autostart after the change. The other two fields say which of them change.
-	Settings                      ft.PairSettings
-	SetsSeparation, SetsAutostart bool
+	// OptionsChange has only the values that change.
+	ft.OptionsChange
+	// Autostart is nil unless the guest's autostart changes, which takes a request of its own.
+	Autostart *bool
 }
 
 // needsHost reports whether the guest's host must be online for the step.
-func (s GuestStep) needsHost() bool { return s.RequestsReplicas || s.SetsSeparation || s.SetsAutostart }
+func (s GuestStep) needsHost() bool {
+	return s.RequestsReplicas || s.SetsSettings() || s.Autostart != nil
+}
 
 // RemovesReplicas reports whether the step lowers the guest's number of replicas.
 func (s GuestStep) RemovesReplicas() bool {
@@ -108,7 +108,7 @@ func (c *comparison) wantedStartOrders() ft.StartOrders {
 			continue
 		}
 		entry := c.listed[g.UUID]
-		order := ft.StartOrder{Priority: entry.Priority.Or(g.Priority), After: g.After}
+		order := entry.Options.Change.Start.Applied(g.Options().Start)
 		if entry.After.IsSet() {
 			order.After = c.findAwaited(entry.After, g)
 		}
@@ -170,8 +170,8 @@ func (c *comparison) compareProtection(entry Guest, g *wire.ConfiguredGuest, ord
 	if len(change.Values) == 0 || step.needsHost() && c.skipIfUnreachable(entry.Line, g.UUID) {
 		return
 	}
-	// Requests to protect a guest, or to change its separation, can identify it only by its name.
-	needsName := !g.IsProtected() || step.SetsSeparation
+	// Requests to protect a guest, or to change its settings, can identify it only by its name.
+	needsName := !g.IsProtected() || step.SetsSettings()
 	if needsName && !c.index.isFoundByName(g) {
 		c.problems.addf(entry.Line, "another guest is also named %q; rename one of them before you change the protection", g.Name)
 	}
@@ -214,12 +214,17 @@ func (c *comparison) compareMetadata(step *GuestStep, change *Change) {
 		}
 		return
 	}
-	before := *cmp.Or(current, &ft.PairSettings{})
-	step.Settings = before
-	step.Settings.Autostart = entry.Autostart.Or(before.Autostart)
+	settings := step.Current.Options().Settings
 	// A new guest has libvirt's autostart until the file's value is set, so that value is always shown.
-	step.SetsAutostart = entry.Autostart.IsSet() && change.compare("autostart", before.Autostart, step.Settings.Autostart)
-	step.SetsSeparation = entry.Separation.compare(change, &step.Settings)
+	if entry.Autostart.IsSet() && change.compare("autostart", settings.Autostart, entry.Autostart.Value) {
+		step.Autostart = &entry.Autostart.Value
+	}
+	if entry.Separation.compare(change, &settings) {
+		step.Separation, step.SeparateBy = settings.Separation, settings.SeparateBy
+		if !step.SetsSeparation() { // A request without a level changes nothing. The level host never overrides the policy.
+			step.Separation = ft.LevelHost
+		}
+	}
 }
 
 func (c *comparison) compareStart(step *GuestStep, change *Change, orders ft.StartOrders) {
@@ -246,31 +251,26 @@ func (c *comparison) compareStart(step *GuestStep, change *Change, orders ft.Sta
 }
 
 func (c *comparison) compareHosts(step *GuestStep, change *Change) {
-	entry, before := step.Entry, step.Current.Hosts
-	allowed := entry.AllowedHosts.Or(before.Allowed)
-	if !slices.Equal(allowed, before.Allowed) {
-		change.compare("allowed_hosts", before.Allowed, allowed)
-		step.Hosts.Allowed = new(append(ft.AllowedHosts{}, allowed...)) // A nil list would be sent as null, which changes nothing.
-	}
-	if noClients := entry.NoClients.Or(before.NoClients); noClients != before.NoClients {
-		change.compare("no_clients", before.NoClients, noClients)
-		step.Hosts.NoClients = &noClients
-	}
-	preferred := entry.PreferredHost.Or(before.Preferred)
-	if preferred == before.Preferred {
+	entry, before := step.Entry, step.Current.Options()
+	wanted := entry.Options.Change.Applied(before)
+	change.compareOption("allowed_hosts", before.Hosts.Allowed, wanted.Hosts.Allowed)
+	change.compareOptions(before, wanted)
+	step.Hosts = before.Hosts.ChangeTo(wanted.Hosts)
+	if step.Hosts.Preferred == nil {
 		return
 	}
+	preferred, line := wanted.Hosts.Preferred, entry.Options.PreferredLine
 	switch i := slices.IndexFunc(c.hosts, func(h ft.Host) bool { return h.Name == preferred }); {
 	case i < 0: // An older file still names a host that has been forgotten since.
-		c.Skipped.addf(entry.PreferredHost.Line, "the preferred host %q is not in the cluster; see ftctl hosts", preferred)
+		c.Skipped.addf(line, "the preferred host %q is not in the cluster; see ftctl hosts", preferred)
+		step.Hosts.Preferred = nil
 		return
 	case c.hosts[i].Witness:
-		c.problems.addf(entry.PreferredHost.Line, "the preferred host %q is not a host that can run guests; see ftctl hosts", preferred)
+		c.problems.addf(line, "the preferred host %q is not a host that can run guests; see ftctl hosts", preferred)
 	// A new restriction can exclude a guest's preferred host, so an export can have this combination, and must be accepted.
-	case !allowed.Permits(&c.hosts[i]):
+	case !wanted.Hosts.Allowed.Permits(&c.hosts[i]):
 		c.warnf("%s prefers %s, which is not among its allowed hosts, so it cannot fail back", entry.Name, preferred)
 		step.Hosts.Inherited = true
 	}
-	change.compare("preferred_host", before.Preferred, preferred)
-	step.Hosts.Preferred = &preferred
+	change.compare("preferred_host", before.Hosts.Preferred, preferred)
 }

@@ -28,12 +28,9 @@ func (s *Service) ProtectByRule(ctx context.Context, rule ft.StandingRule, guest
 	goal := &protect.Protect{
 		// Without a pair, the goal also requests the replicas of a protection that a lost operation has begun.
 		Scope:   operation.Scope{Guests: []operation.Guest{{UUID: guest.UUID, Name: guest.Name}}},
-		Request: wire.ProtectRequest{Guest: guest.Name, Kind: ft.MechanismMirror, Hosts: wire.InheritedHosts(rule.Hosts())},
+		Request: wire.ProtectRequest{Guest: guest.Name, Kind: ft.MechanismMirror, OptionsChange: rule.Options().Inherited()},
 		Spec:    ft.ReplicaSpec{Count: rule.Replicas},
 		Rule:    cmp.Or(rule.Pattern, ft.AllGuests), // The rule of a protection that has begun may have been removed.
-	}
-	if rule.Priority != 0 {
-		goal.Request.Start.Priority = &rule.Priority
 	}
 	if err := s.admitAutomatic(ctx, goal, ft.RuleBy); err != nil {
 		return operation.FaultOf(err)

@@ -38,9 +38,9 @@ func switchShared(ctx context.Context, l Leader, r *operation.Run, p ft.PairStat
 	if err != nil {
 		return err
 	}
-	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy, RequireWatchdog: p.Protection.RequireWatchdog}
-	request.Start = startSpecOf(s, p.Protection.Start)
-	request.Hosts = wire.InheritedHosts(p.Protection.Hosts)
+	settings := ft.PairSettings{Separation: pair.Separation, SeparateBy: pair.SeparateBy, RequireWatchdog: p.Protection.RequireWatchdog}
+	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, OptionsChange: ft.Options{Settings: settings, Hosts: p.Protection.Hosts}.Inherited()}
+	request.Start = p.Protection.Start.RestoredAmong(s.Pairs)
 	r.Saved.Shared = &operation.SharedSwitch{Protection: request, Replicas: pair.Replicas, To: move.Host, SecondaryHost: secondaryHost, Prefer: prefer}
 	if err := r.Save(ctx); err != nil {
 		return err
@@ -187,14 +187,4 @@ func secondaryAfter(s ft.Snapshot, guest ft.Pair, move wire.MigrateSpec) (ft.Hos
 		return "", err
 	}
 	return options[0].Secondary, nil
-}
-
-// startSpecOf returns the request that restores a guest's previous start order. It drops dependencies on guests that are not
-// protected any more.
-func startSpecOf(s ft.Snapshot, previous ft.StartOrder) wire.StartSpec {
-	if previous.IsZero() {
-		return wire.StartSpec{}
-	}
-	after := slices.DeleteFunc(append([]string{}, previous.After...), func(pair string) bool { return ft.PairByName(s.Pairs, pair) == nil })
-	return wire.StartSpec{Priority: &previous.Priority, After: &after}
 }

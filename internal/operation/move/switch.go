@@ -153,7 +153,8 @@ func preferCurrentHost(l Leader, move *Move) operation.Step {
 	return operation.Step{
 		Name: "the new preferred host of " + move.Route.Guest, Guests: []operation.Guest{move.Guest},
 		Do: func(ctx context.Context, r *operation.Run) error {
-			request := wire.ProtectRequest{Guest: operation.GuestOf(r.Status, move.Pair).Name, Hosts: wire.HostsSpec{Preferred: &move.To}, By: r.By}
+			request := wire.ProtectRequest{Guest: operation.GuestOf(r.Status, move.Pair).Name, By: r.By}
+			request.Hosts.Preferred = &move.To
 			if _, err := l.ChangeProtection(api.As(ctx, r.By, wire.AccessAdmin), request); err != nil {
 				return err
 			}

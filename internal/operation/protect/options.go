@@ -27,34 +27,28 @@ type options struct {
 func (o *options) changes() bool { return o.hosts.Changed || o.settings.Changed || o.changesOrder }
 
 func hostsRequest(request wire.ProtectRequest) wire.ProtectRequest {
-	return wire.ProtectRequest{Guest: request.Guest, Hosts: request.Hosts, By: request.By}
+	return wire.ProtectRequest{Guest: request.Guest, OptionsChange: ft.OptionsChange{Hosts: request.Hosts}, By: request.By}
 }
 
 func settingsRequest(request wire.ProtectRequest) wire.ProtectRequest {
-	request.Hosts = wire.HostsSpec{}
+	request.Hosts = ft.HostsSpec{}
 	return request
-}
-
-func setsSeparation(request wire.ProtectRequest) bool {
-	return request.Separation != ft.LevelUnset || len(request.SeparateBy) > 0
 }
 
 // checkOptions compares the guest's hosts, settings and start order with the request. needsRequest is the result of that method.
 func (p *guestPlan) checkOptions(ctx context.Context, needsRequest bool) (o options, err error) {
 	request := p.request
-	if request.Hosts != (wire.HostsSpec{}) {
+	if request.Hosts != (ft.HostsSpec{}) {
 		o.hosts, err = p.leader.ChangeProtection(api.DryRun(ctx), hostsRequest(request))
 	}
-	hasSettings := setsSeparation(request) || request.RequireWatchdog || request.ActivityLog != ""
-	if err == nil && hasSettings {
+	if err == nil && request.SetsSettings() {
 		o.settings, err = p.leader.ChangeProtection(api.DryRun(ctx), settingsRequest(request))
 	}
 	o.rest = request
 	if o.settings.Changed {
-		o.rest.Separation, o.rest.SeparateBy = ft.LevelUnset, nil
-		o.rest.RequireWatchdog = false
+		o.rest.SettingsSpec = ft.SettingsSpec{ActivityLog: request.ActivityLog}
 	}
-	if request.Start == (wire.StartSpec{}) {
+	if request.Start == (ft.StartSpec{}) {
 		o.isAll = o.hosts.Target != "" && isDown(operation.PairOf(p.state.Status, o.hosts.Target))
 		return o, err
 	}
@@ -154,7 +148,7 @@ func (p *guestPlan) reportOptions(o options) {
 		return
 	case o.settings.Changed:
 		log.Say("%s has the new settings.", guest)
-		if setsSeparation(p.goal.Request) {
+		if p.goal.Request.SetsSeparation() {
 			log.Say("If a replica is too close to the guest now, run ftctl rebalance to move it.")
 		}
 	}

@@ -42,7 +42,7 @@ func Missing(s *ft.Status, p *ft.PairStatus, count int) int {
 func Preview(ctx context.Context, l Leader, s *ft.Status, p *ft.PairStatus, request wire.ProtectRequest, count int) ([]ft.ReplicaImage, *wire.ReplicaShortfall) {
 	request.Check = true
 	request.PreviewReplicas = Wanted(s, p, ft.MechanismMirror, count)
-	request.Start = wire.StartSpec{}
+	request.Start = ft.StartSpec{}
 	response, _ := l.Protect(ctx, request) // The result is only informative.
 	// The replacement of a lost replica may use the reserve, which the preview does not allow for.
 	if p != nil && count == 0 {

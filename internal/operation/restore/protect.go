@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
@@ -85,11 +84,12 @@ func (w worker) protectRecreated(ctx context.Context, m *member, g ft.GuestStatu
 		return err
 	}
 	guest := &replicas.Guest{
-		Request: wire.ProtectRequest{Guest: g.Name, Host: g.Host, Kind: ft.MechanismMirror, Start: startSpecOf(s, m.Archived.Start)},
+		Request: wire.ProtectRequest{Guest: g.Name, Host: g.Host, Kind: ft.MechanismMirror},
 		Spec:    ft.ReplicaSpec{Count: min(max(m.Archived.Wanted, 0), ft.MaxReplicas)},
 	}
+	guest.Request.Start = m.Archived.Start.RestoredAmong(s.Pairs)
 	if m.Deleted != nil {
-		guest.Request.Hosts = wire.InheritedHosts(ft.GuestHosts{Allowed: m.Deleted.AllowedHosts})
+		guest.Request.Hosts = ft.GuestHosts{Allowed: m.Deleted.AllowedHosts}.Inherited()
 	}
 	err = replicas.ArrangeOne(ctx, w.leader, w.Run, guest, false)
 	if guest.Spec.Pair == "" || !m.Archived.Autostart {
@@ -152,16 +152,6 @@ func (one Restoration) protectCommand() string {
 		command += " && ftctl autostart " + text.Shell(one.Request.Guest) + " on"
 	}
 	return command
-}
-
-// startSpecOf returns the request that restores a guest's previous start order. It drops dependencies on guests that are not
-// protected any more.
-func startSpecOf(s ft.Snapshot, previous ft.StartOrder) wire.StartSpec {
-	if previous.IsZero() {
-		return wire.StartSpec{}
-	}
-	after := slices.DeleteFunc(append([]string{}, previous.After...), func(pair string) bool { return ft.PairByName(s.Pairs, pair) == nil })
-	return wire.StartSpec{Priority: &previous.Priority, After: &after}
 }
 
 func takesReplicas(s ft.Status, name ft.HostID) bool {
