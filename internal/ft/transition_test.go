@@ -304,7 +304,7 @@ func TestOnlyApplyChangesMetadata(t *testing.T) {
 		return ok && s.Sel.Name == "Replication"
 	}
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && slices.Contains([]string{"ft", "virt", "sim", "testdata"}, d.Name()) {
+		if err == nil && d.IsDir() && slices.Contains([]string{"ft", "virt", "virtxml", "sim", "testdata"}, d.Name()) {
 			return filepath.SkipDir
 		}
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
