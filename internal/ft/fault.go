@@ -84,6 +84,20 @@ type Fault struct {
 
 func (f *Fault) Error() string { return f.Text }
 
+// Unapplied returns a copy of the fault that guarantees that the request has changed nothing.
+func (f *Fault) Unapplied() *Fault {
+	unapplied := *f
+	unapplied.NotApplied = true
+	return &unapplied
+}
+
+// WithCause returns a copy of the fault that has a cause.
+func (f *Fault) WithCause(cause Cause) *Fault {
+	caused := *f
+	caused.Cause = cause
+	return &caused
+}
+
 // HasCode reports whether err is a fault with this code.
 func HasCode(err error, code FaultCode) bool {
 	f, ok := errors.AsType[*Fault](err)
