@@ -88,6 +88,16 @@ type PairProtection struct {
 	SnapshotsElsewhere map[HostID]*LibvirtSnapshots `json:"left_restore_points,omitempty"`
 	// A local disk of the guest has failed, or does not accept writes.
 	DiskFails bool `json:"disk_fails,omitempty"`
-	// Unexplained is true if Reason only repeats that there is no secondary. It is set only on the leader.
-	Unexplained bool `json:"-"`
+	// Explanation, WhyUnready and WhyChanged are the values of which Reason, Unready and DefinitionChanges are the texts. Only the leader has them.
+	Explanation Reason `json:"-"`
+	WhyUnready  Reason `json:"-"`
+	WhyChanged  Reason `json:"-"`
+}
+
+// SetUnready sets WhyUnready and its published text.
+func (p *PairProtection) SetUnready(why Reason) { p.WhyUnready, p.Unready = why, why.String() }
+
+// SetChanged sets WhyChanged and its published text.
+func (p *PairProtection) SetChanged(why Reason) {
+	p.WhyChanged, p.DefinitionChanges = why, why.String()
 }

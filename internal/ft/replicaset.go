@@ -156,6 +156,14 @@ type ReplicaStatus struct {
 	Reason     string `json:"reason,omitempty"` // why the replica is not in sync, in a sentence
 	// Verified is the replica's latest verification that completed or found a difference. Omitted if there was none.
 	Verified *Verification `json:"verified,omitempty"`
+	// Why is the value of which Reason is the text. Only the leader has it.
+	Why Reason `json:"-"`
+}
+
+// SetReason records why the replica is not in sync. No reason means that it is in sync.
+func (r *ReplicaStatus) SetReason(why Reason) {
+	r.InSync = why.IsZero()
+	r.Why, r.Reason = why, why.String()
 }
 
 // ReplicaOn returns the status of the replica on host h, or the zero value if p.Replicas has none there.

@@ -52,9 +52,9 @@ type StaleCopy struct {
 // UniqueCopy is a stale copy that may hold writes that no other copy has, so that no replica may overwrite it.
 type UniqueCopy struct {
 	Host HostID
-	// Obstacle says why the copy cannot be set aside for a replica, as a clause. It is empty if it can be.
-	Obstacle string
-	Discard  string // the command that deletes the copy
+	// Obstacle says why the copy cannot be set aside for a replica, as a clause. It is zero if it can be.
+	Obstacle Reason
+	Name     string // the copy's name in libvirt
 }
 
 // SetAsideCopy is a stale copy with unique writes that has made way for a replica of its guest. Its images are kept, but it has no

@@ -14,8 +14,8 @@ type View struct {
 	Snapshot   Snapshot
 	// Age is the age of the oldest report from an alive host.
 	Age time.Duration
-	// Unsettled is why no plan may be made from this view. It is empty if plans may be made.
-	Unsettled string
+	// Unsettled is why no plan may be made from this view. It is zero if plans may be made.
+	Unsettled Reason
 	Hosts     []HostView // in the order of Snapshot.Hosts
 	Alarms    []Alarm
 	Protected []PairView     // COLO pairs and mirrored guests, by name
@@ -23,8 +23,8 @@ type View struct {
 	// Majority says whether the leader has a majority at present.
 	Majority bool
 	// StepDownReason is why the leader should step down although it has a majority: the other voters are alive, but none of their
-	// reports gets through. It is empty otherwise.
-	StepDownReason string
+	// reports gets through. It is zero otherwise.
+	StepDownReason Reason
 	// UniqueCopies has, by the UUID of their guest, the stale copies that may hold writes that no other copy has.
 	UniqueCopies map[string][]UniqueCopy `json:"-"`
 	// Index is what package leader has worked out about the guests' copies while it built the view, so that it need not do so again.

@@ -2,13 +2,13 @@ package allowedhosts
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/planner"
@@ -31,17 +31,15 @@ func Apply(v *ft.View, index *reported.Index) {
 		reported.RemoveFormers(p, func(h ft.HostID) bool { return !p.Permits(hosts, h) })
 		// A running guest is shown as degraded instead.
 		if outside := p.DisallowedHosts(hosts); p.Off != nil && len(outside) > 0 {
-			message := fmt.Sprintf("%s %s; run ftctl rebalance", p.Called(), DescribeOutside(p, outside))
+			problem := DescribeOutside(p.Called(), p, outside)
+			why := reasons.NeedsRebalance.With(problem)
 			if !HasHostLeft(&v.Snapshot, p) {
-				message = fmt.Sprintf("%s %s; %s", p.Called(), DescribeOutside(p, outside), NoHostAdvice)
+				why = ft.JoinReasons("; ", problem, reasons.NoAllowedHostLeft.With())
 			}
-			v.Alarms = append(v.Alarms, ft.Alarm{Code: ft.AlarmRule, Pair: p.Name, Text: message})
+			v.Alarms = append(v.Alarms, ft.Alarm{Code: ft.AlarmRule, Pair: p.Name, Text: why.String()})
 		}
 	}
 }
-
-// NoHostAdvice is the remedy for a guest outside its allowed hosts that ftctl rebalance could not move.
-const NoHostAdvice = "no other allowed host can take a copy of it, so allow or reopen a host, or request fewer replicas"
 
 // HasHostLeft reports whether an allowed host could take one of the guest's copies.
 func HasHostLeft(s *ft.Snapshot, p *ft.Pair) bool {
@@ -69,13 +67,13 @@ func MayTakeCopy(p *ft.Pair, h *ft.Host) bool {
 	return p.NamesakeOn(h.Name) == nil && p.Demand.WithoutCompute().Fits(h.Free)
 }
 
-// DescribeOutside says which copies of a guest are outside its allowed hosts, in words that can follow the guest's name. outside is
-// the result of ft.Pair.DisallowedHosts, and must not be empty.
-func DescribeOutside(p *ft.Pair, outside []ft.HostID) string {
+// DescribeOutside says which copies of a guest are outside its allowed hosts. subject is the guest's name or "it".
+// outside is the result of ft.Pair.DisallowedHosts, and must not be empty.
+func DescribeOutside(subject string, p *ft.Pair, outside []ft.HostID) ft.Reason {
 	if p.HasSecondaryOn(outside[0]) { // The guest's own host would come first.
-		return fmt.Sprintf("has a %s outside its allowed hosts on %s", phrase.Secondary(p.Mechanism), text.List(outside))
+		return reasons.ReplicaOutsideAllowed.With(subject, phrase.Secondary(p.Mechanism), text.List(outside))
 	}
-	return "is outside its allowed hosts on " + text.List(outside)
+	return reasons.GuestOutsideAllowed.With(subject, text.List(outside))
 }
 
 // IsAllowed reports whether the guest of a pair may be on a host. p is nil for a pair that the view does not have.
@@ -103,10 +101,9 @@ func CheckRestore(l *ledger.Ledger, v *ft.View, r wire.RestoreRequest) error {
 		}
 		if guest := (ft.Pair{AllowedHosts: record.Hosts.Allowed}); !IsAllowed(v, &guest, r.Host) {
 			name := cmp.Or(record.LastKnown.Name, record.Pair)
-			return &ft.Fault{
-				Code: ft.FaultRefused, NotApplied: true, Text: fmt.Sprintf("%s cannot be restored on %s, which is not among the allowed hosts of %s", r.Guest, r.Host, name),
-				Hint: fmt.Sprintf("choose another host, or first run ftctl protect %s --allowed-hosts with other hosts", text.Shell(name)),
-			}
+			fault := reasons.RestoreHostNotAllowed.With(r.Guest, r.Host, name).Fault(ft.FaultRefused)
+			fault.NotApplied = true
+			return fault
 		}
 	}
 	return nil

@@ -1,11 +1,12 @@
 package allowedhosts
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/planner"
 )
 
@@ -32,7 +33,7 @@ func WantedHosts(s *ft.Snapshot, current ft.GuestHosts, guestHost ft.HostID, spe
 		wanted.Preferred = guestHost
 	}
 	if err := wanted.Allowed.Check(); err != nil {
-		return current, badAllowedHosts(err.Error(), "")
+		return current, reasons.AllowedHostsInvalid.With(err).Fault(ft.FaultInput)
 	}
 	if spec.Inherited {
 		return wanted, nil
@@ -55,16 +56,15 @@ func CheckAllowedHosts(s *ft.Snapshot, current, wanted ft.AllowedHosts) error {
 	}
 	added := slices.DeleteFunc(slices.Clone(wanted), func(selector string) bool { return slices.Contains(current, selector) })
 	if selector := added.Unmatched(s.Hosts); selector != "" {
-		return badAllowedHosts(fmt.Sprintf("%q matches no host that can run guests", selector), "ftctl hosts -o wide lists the hosts and their labels")
+		return reasons.SelectorMatchesNoHost.With(strconv.Quote(selector)).Fault(ft.FaultInput)
 	}
 	if hosts := permittedHosts(s, wanted); len(hosts) < 2 {
-		return badAllowedHosts(fmt.Sprintf("%q matches fewer than two hosts, so the guest could have no replica", wanted.String()), "allow at least two hosts in different fault domains")
+		return reasons.TooFewAllowedHosts.With(strconv.Quote(wanted.String())).Fault(ft.FaultInput)
 	}
 	if !HasPlaceForReplica(s, wanted) {
-		return &ft.Fault{
-			Code: ft.FaultRefused, NotApplied: true, Hint: "allow hosts in at least two fault domains; ftctl hosts -o wide lists their labels",
-			Text: fmt.Sprintf("the allowed hosts %q leave no place for a replica, because no two of them are in different fault domains", wanted.String()),
-		}
+		fault := reasons.AllowedHostsInOneDomain.With(strconv.Quote(wanted.String())).Fault(ft.FaultRefused)
+		fault.NotApplied = true
+		return fault
 	}
 	return nil
 }
@@ -89,12 +89,12 @@ func HasPlaceForReplica(s *ft.Snapshot, allowed ft.AllowedHosts) bool {
 // checkPreferredHost returns an error unless the preferred host exists, and the guest may run there.
 func checkPreferredHost(s *ft.Snapshot, wanted ft.GuestHosts) error {
 	if all := permittedHosts(s, nil); !slices.Contains(all, wanted.Preferred) {
-		advice := text.Suggest(string(wanted.Preferred), all, "see ftctl hosts")
-		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("the preferred host %q is not a host that can run guests", wanted.Preferred), Hint: advice}
+		fault := reasons.PreferredHostUnknown.With(strconv.Quote(string(wanted.Preferred))).Fault(ft.FaultInput)
+		fault.Hint = text.Suggest(string(wanted.Preferred), all, fault.Hint)
+		return fault
 	}
 	if !slices.Contains(permittedHosts(s, wanted.Allowed), wanted.Preferred) {
-		why := fmt.Sprintf("the preferred host %s is not among the allowed hosts, %v", wanted.Preferred, wanted.Allowed)
-		return &ft.Fault{Code: ft.FaultInput, Text: why, Hint: "prefer another host, or change --allowed-hosts"}
+		return reasons.PreferredHostNotAllowed.With(wanted.Preferred, wanted.Allowed).Fault(ft.FaultInput)
 	}
 	return nil
 }
@@ -107,8 +107,4 @@ func permittedHosts(s *ft.Snapshot, allowed ft.AllowedHosts) (names []ft.HostID)
 		}
 	}
 	return names
-}
-
-func badAllowedHosts(why, hint string) error {
-	return &ft.Fault{Code: ft.FaultInput, Text: "allowed hosts: " + why, Hint: hint}
 }

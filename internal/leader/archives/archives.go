@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/verify"
@@ -98,7 +99,7 @@ func replicasInSync(guest *ft.GuestStatus, v *ft.View, l *ledger.Ledger) (hosts 
 	record, _ := l.StoredGuest(guest.UUID)
 	// A recovery instance is a copy of the guest that was started on the archive after the site had failed. The cluster does
 	// not start the original then, so its replicas stay as they were at the time of the failure.
-	if guest.State == ft.ServiceDown && assess.WhyNoAutomaticStart(l, guest.UUID) != "" {
+	if guest.State == ft.ServiceDown && !assess.WhyNoAutomaticStart(l, guest.UUID).IsZero() {
 		return slices.DeleteFunc(record.HostsWith(ownership.Current), func(host ft.HostID) bool {
 			replica := verify.ReplicationOn(v, host, guest.UUID)
 			return replica == nil || record.MayTakeOver(host, replica.Generation) != nil
@@ -124,7 +125,7 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 	archive.AcknowledgedSuspicions = pendingAcknowledgements(archive.AcknowledgedSuspicions, r)
 	archive.EveryS = min(max(r.EveryS, int64(archiveIntervalMin.Seconds())), int64(archiveIntervalMax.Seconds()))
 	if ahead := r.Now.Sub(now); ahead.Abs() > archiveClockSkewMax {
-		archive.Problems = append(archive.Problems, wrongClockText(ahead))
+		archive.Problems = append(archive.Problems, wrongClock(ahead).String())
 	}
 	for _, problem := range r.Problems[:min(len(r.Problems), archiveProblemsMax)] {
 		archive.Problems = append(archive.Problems, shortLine(problem))
@@ -159,16 +160,16 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 	return archive
 }
 
-func wrongClockText(ahead time.Duration) string {
+func wrongClock(ahead time.Duration) ft.Reason {
 	const day = 24 * time.Hour
-	amount, direction := phrase.Count(int(ahead.Abs().Round(time.Minute).Minutes()), "minute"), "ahead of"
+	amount := phrase.Count(int(ahead.Abs().Round(time.Minute).Minutes()), "minute")
 	if ahead.Abs() > day {
 		amount = phrase.Count(int(ahead.Abs().Round(day)/day), "day")
 	}
 	if ahead < 0 {
-		direction = "behind"
+		return reasons.ArchiveClockBehind.With(amount)
 	}
-	return fmt.Sprintf("the clock is %s %s the cluster's, so restore points get wrong times; check both with timedatectl", amount, direction)
+	return reasons.ArchiveClockAhead.With(amount)
 }
 
 // shortLine reduces text from an archive to a single line of at most archiveTextMax characters.
@@ -176,18 +177,18 @@ func shortLine(s string) string { return fmt.Sprintf("%.*s", archiveTextMax, tex
 
 // PublishArchive adds an archive, its restore points of each guest, and its alarms to a status.
 func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive) {
-	alarm := func(pair, message string) {
-		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Pair: pair, Text: message})
+	alarm := func(pair string, why ft.Reason) {
+		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Pair: pair, Text: why.String()})
 	}
 	// Before its first report, an archive has no backup interval and no time of last contact.
 	reportTimeout := cmp.Or(ft.LateAfterPoints*time.Duration(archive.EveryS)*time.Second, firstReportTimeout)
 	lastContactAt := cmp.Or(archive.Heard, archive.Invited)
 	isOverdue := now.Sub(lastContactAt) > reportTimeout
 	if isOverdue {
-		alarm("", fmt.Sprintf("the archive %s has not reported since %s, so it gets no restore points; check its link and its service", archive.Name, ft.ZonedDate(lastContactAt.Local())))
+		alarm("", reasons.ArchiveOverdue.With(archive.Name, ft.ZonedDate(lastContactAt.Local())))
 	}
 	for _, problem := range archive.Problems {
-		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Archive: archive.Name, Text: fmt.Sprintf("on the archive %s, %s", archive.Name, problem)})
+		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Archive: archive.Name, Text: reasons.ArchiveProblem.With(archive.Name, problem).String()})
 	}
 	for i := range s.Guests {
 		guest := &s.Guests[i]
@@ -207,7 +208,7 @@ func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive)
 		archived.Late = now.Sub(awaitedSince(now, guest, v, archive)) > pointTimeout && !wasOffAt(guest, archived.Last)
 		guest.Archived = append(guest.Archived, archived)
 		if archived.Late && !isOverdue {
-			alarm(guest.Pair, lateText(guest.Name, archived))
+			alarm(guest.Pair, whyLate(guest.Name, archived))
 		}
 		publishReduction(s, guest, archive)
 		publishSuspicion(s, guest, archive)
@@ -242,17 +243,16 @@ func wasOffAt(guest *ft.GuestStatus, at time.Time) bool {
 	return guest.State == ft.ServiceOff && !guest.Since.IsZero() && guest.Since.Before(at)
 }
 
-func lateText(guest string, archived ft.Archived) string {
-	message := fmt.Sprintf("the archive %s has no restore point of %s yet", archived.Archive, guest)
+func whyLate(guest string, archived ft.Archived) ft.Reason {
+	late := reasons.NoRestorePointYet.With(archived.Archive, guest)
 	if !archived.Last.IsZero() {
-		message = fmt.Sprintf("the archive %s has taken no restore point of %s since %s", archived.Archive, guest, ft.ZonedDate(archived.Last.Local()))
+		late = reasons.RestorePointLate.With(archived.Archive, guest, ft.ZonedDate(archived.Last.Local()))
 	}
-	if archived.Error != "" {
-		message += "; " + archived.Error
-	} else if archived.Pull != nil {
-		message += "; " + phrase.PullCause(*archived.Pull) + ", and ftctl points shows the progress"
+	cause := ft.Verbatim(archived.Error)
+	if cause.IsZero() && archived.Pull != nil {
+		cause = reasons.BackupInProgress.With(phrase.PullCause(*archived.Pull))
 	}
-	return message
+	return ft.JoinReasons("; ", late, cause)
 }
 
 // isStoppedIndividually reports whether a guest is off because someone stopped this particular guest. A guest that was stopped by

@@ -2,10 +2,10 @@ package archives
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -44,26 +44,26 @@ func PublishNoPoints(s *ft.Status, v *ft.View, archives []ft.Archive) {
 		if len(guest.Archived) > 0 || guest.UUID == "" || ft.IsSelftest(guest.UUID) {
 			continue
 		}
-		guest.NoPoints = whyNoPoints(guest, v)
+		why := whyNoPoints(guest, v)
+		guest.NoPoints = why.String()
 		at := slices.IndexFunc(archives, func(a ft.Archive) bool {
 			return a.Guests[guest.UUID].Points > 0 || slices.Contains(a.Ended, guest.Name)
 		})
 		if at >= 0 {
-			message := fmt.Sprintf("%s no longer gets restore points at the archive %s, because %s", guest.Name, archives[at].Name, guest.NoPoints)
-			message += ". If that is intended, delete its restore points on the archive with ftctl points --delete"
+			message := reasons.BackupsEnded.With(guest.Name, archives[at].Name, why).String()
 			s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Pair: cmp.Or(guest.Pair, guest.Name), Text: message})
 		}
 	}
 }
 
-func whyNoPoints(guest *ft.GuestStatus, v *ft.View) string {
+func whyNoPoints(guest *ft.GuestStatus, v *ft.View) ft.Reason {
 	switch pair := v.ProtectedPair(guest.Pair); {
 	case guest.Kind != ft.MechanismMirror.String():
-		return "it is not mirrored, and restore points are read from a replica"
+		return reasons.BackupNeedsMirroring.With()
 	case pair == nil:
-		return "it has no replica yet"
+		return reasons.BackupAwaitsReplica.With()
 	case pair.Protection.Shared:
-		return "all its disks are on shared storage"
+		return reasons.AllDisksShared.With()
 	}
-	return "no invitation includes it; create a new one with ftctl archive invite"
+	return reasons.NotInInvitation.With()
 }

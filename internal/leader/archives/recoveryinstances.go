@@ -2,14 +2,12 @@ package archives
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
-	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -60,15 +58,18 @@ func publishRecoveryInstances(s *ft.Status, archive ft.Archive) {
 		if i < 0 || isReturning {
 			continue
 		}
-		guest, where := &s.Guests[i], "the archive "+archive.Name
+		guest := &s.Guests[i]
+		advice := reasons.KeepOneCopy.With(guest.Name, instance.Name)
 		alarm := ft.Alarm{Code: ft.AlarmAway, Pair: cmp.Or(guest.Pair, guest.Name)}
-		alarm.Text = fmt.Sprintf("%s was restored on %s, and the cluster does not have the data that it has written there; %s", guest.Name, where, phrase.ReturnCommands(guest.Name, instance.Name))
+		alarm.Text = reasons.NewerDataOnArchive.With(guest.Name, archive.Name, advice).String()
 		if runs := guest.State == ft.ServiceRunning || guest.State == ft.ServicePaused; runs && instance.Running {
-			alarm.Code, alarm.Text = ft.AlarmRecoveryInstance, phrase.RunsTwice(guest.Name, instance.Name, where)
+			alarm.Code = ft.AlarmRecoveryInstance
+			alarm.Text = reasons.RunsAlsoOnArchive.With(guest.Name, "the archive "+archive.Name, advice).String()
 		} else if !runs && !instance.Rivalled {
-			guest.RecoveryStatus = ft.RecoveryStatus{}
-			guest.Reason = "it was restored on " + where + ", so the cluster does not start it"
-			guest.Help = ft.Command{Line: "ftctl restore " + text.Shell(guest.Name) + " --home"}
+			guest.SetRecovery(ft.RecoveryStatus{}, ft.Reason{})
+			away := reasons.AwayOnArchive.With(archive.Name, guest.Name)
+			guest.SetReason(away)
+			guest.Help = ft.Command{Line: away.Remedy()}
 		}
 		s.Alarms = append(s.Alarms, alarm)
 	}

@@ -2,13 +2,13 @@ package archives
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -23,15 +23,15 @@ const NamesInEvent = 5
 // PublishRemovedArchives adds a warning for each archive whose removal nobody has acknowledged.
 func PublishRemovedArchives(s *ft.Status, removed map[string]*ft.AuditInfo) {
 	for _, name := range slices.Sorted(maps.Keys(removed)) {
-		message := fmt.Sprintf("the archive %s was removed at %s and gets no more restore points", name, ft.ZonedDate(removed[name].At.Local()))
-		s.Alarms = append(s.Alarms, reducedAlarm(name, "", message))
+		removal := reasons.ArchiveRemoved.With(name, ft.ZonedDate(removed[name].At.Local()))
+		s.Alarms = append(s.Alarms, reducedAlarm(name, "", removal))
 	}
 }
 
 // publishReduction adds the warning about a guest whose restore points are reduced, unless that is acknowledged.
 func publishReduction(s *ft.Status, guest *ft.GuestStatus, archive ft.Archive) {
 	if reduced := unacknowledgedReduction(archive, guest.UUID); reduced != "" {
-		s.Alarms = append(s.Alarms, reducedAlarm(archive.Name, guest.Pair, reductionText(archive.Name, guest.Name, reduced)))
+		s.Alarms = append(s.Alarms, reducedAlarm(archive.Name, guest.Pair, reasons.BackupsReduced.With(guest.Name, archive.Name, reduced)))
 	}
 }
 
@@ -39,17 +39,13 @@ func publishReduction(s *ft.Status, guest *ft.GuestStatus, archive ft.Archive) {
 // were lost, its encrypted restore points and TPM states could not be decrypted, and a disk that is sealed to a TPM would be lost too.
 func publishPassphrase(s *ft.Status, archive ft.Archive) {
 	if archive.AwaitsPassphraseCopy() {
-		message := fmt.Sprintf("the encrypted backups at the archive %s are lost without its passphrase; keep a copy elsewhere, then run ftctl archive acknowledge %[1]s", archive.Name)
+		message := reasons.PassphraseNotSaved.With(archive.Name).String()
 		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmPassphrase, Archive: archive.Name, Text: message})
 	}
 }
 
-func reducedAlarm(archive, pair, message string) ft.Alarm {
-	return ft.Alarm{Code: ft.AlarmBackupReduced, Archive: archive, Pair: pair, Text: message + ft.AcknowledgeAdvice(archive)}
-}
-
-func reductionText(archive, guest, reduced string) string {
-	return fmt.Sprintf("the restore points of %s at %s %s", guest, archive, reduced)
+func reducedAlarm(archive, pair string, change ft.Reason) ft.Alarm {
+	return ft.Alarm{Code: ft.AlarmBackupReduced, Archive: archive, Pair: pair, Text: reasons.Unacknowledged.With(change, archive).String()}
 }
 
 // unacknowledgedReduction describes how the restore points of a guest are reduced. It returns an empty string if they are not, or if an
@@ -95,7 +91,7 @@ func ReductionEvents(before, after ft.Archive, catalog []wire.CatalogGuest) []ft
 		if reduced == "" || reduced == unacknowledgedReduction(before, g.UUID) {
 			continue
 		}
-		event = ft.Event{Kind: ft.EventPair, Pair: g.Pair, Text: reductionText(after.Name, g.Name, reduced)}
+		event = ft.Event{Kind: ft.EventPair, Pair: g.Pair, Text: reasons.BackupsReduced.With(g.Name, after.Name, reduced).String()}
 		names = append(names, g.Name)
 	}
 	switch len(names) {
@@ -105,7 +101,7 @@ func ReductionEvents(before, after ft.Archive, catalog []wire.CatalogGuest) []ft
 		return []ft.Event{event}
 	}
 	some := text.List(names[:min(len(names), NamesInEvent)])
-	return []ft.Event{{Kind: ft.EventPair, Text: fmt.Sprintf("the restore points of %d guests at %s are reduced, including %s", len(names), after.Name, some)}}
+	return []ft.Event{{Kind: ft.EventPair, Text: reasons.ManyBackupsReduced.With(len(names), after.Name, some).String()}}
 }
 
 // IsReportDue reports whether an archive's updated record should be written to the ledger. It is written once per backup

@@ -1,10 +1,9 @@
 package archives
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -23,7 +22,7 @@ func unacknowledgedSuspicion(archive ft.Archive, uuid string) *ft.Suspicion {
 
 func publishSuspicion(s *ft.Status, guest *ft.GuestStatus, archive ft.Archive) {
 	if suspicion := unacknowledgedSuspicion(archive, guest.UUID); suspicion != nil {
-		message := phrase.Suspicion(guest.Name, *suspicion) + ft.AcknowledgeAdvice(archive.Name)
+		message := reasons.Unacknowledged.With(phrase.Suspicion(guest.Name, *suspicion), archive.Name).String()
 		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmSuspiciousBackup, Archive: archive.Name, Pair: guest.Pair, Text: message})
 	}
 }
@@ -62,11 +61,11 @@ func SuspicionEvents(before, after ft.Archive, catalog []wire.CatalogGuest) []ft
 	var events []ft.Event
 	for _, g := range catalog {
 		if suspicion := unacknowledgedSuspicion(after, g.UUID); suspicion != nil && unacknowledgedSuspicion(before, g.UUID) == nil {
-			events = append(events, ft.Event{Kind: ft.EventPair, Pair: g.Pair, Text: phrase.Suspicion(g.Name, *suspicion) + " at " + after.Name})
+			events = append(events, ft.Event{Kind: ft.EventPair, Pair: g.Pair, Text: reasons.BackupSuspicious.With(phrase.Suspicion(g.Name, *suspicion), after.Name).String()})
 		}
 	}
 	if len(events) > 1 { // An archive must not push the cluster's other events out of the log.
-		return []ft.Event{{Kind: ft.EventPair, Text: fmt.Sprintf("the backups of %d guests at %s look like the work of ransomware", len(events), after.Name)}}
+		return []ft.Event{{Kind: ft.EventPair, Text: reasons.ManyBackupsSuspicious.With(len(events), after.Name).String()}}
 	}
 	return events
 }

@@ -1,11 +1,11 @@
 package archives
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/verify"
 )
@@ -81,6 +81,6 @@ func PublishTestBoots(s *ft.Status, last map[string]*ft.TestBootOutcome) {
 }
 
 func bootAlarm(guest *ft.GuestStatus, r *ft.TestBootOutcome) ft.Alarm {
-	message := fmt.Sprintf("the test boot of %s from %s failed at %s; %s", guest.Name, r.Of, ft.ZonedDate(r.At.Local()), r.Error)
+	message := reasons.TestBootFailed.With(guest.Name, r.Of, ft.ZonedDate(r.At.Local()), r.Error).String()
 	return ft.Alarm{Code: ft.AlarmTestBoot, Pair: guest.Pair, Text: message}
 }

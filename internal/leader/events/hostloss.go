@@ -2,18 +2,18 @@ package events
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/incident"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/uptime"
 )
 
-// OfLoss returns the event about a host that is lost, or was. what completes the sentence that begins with the host's name.
-func OfLoss(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.HostView, what string) ft.Event {
+// OfLoss returns the event about a host that is lost, or was. what describes the loss, unless it was planned.
+func OfLoss(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.HostView, what ft.Reason) ft.Event {
 	e := ft.Event{Kind: ft.EventPair, Host: host.Host, Presence: ft.PresenceLost, Affected: guestsAffectedBy(now, l, v, host)}
 	// A host that returns can report before gossip has noticed that. Its report then says nothing about its loss.
 	recordedBoot := l.Uptime.Hosts[host.Host].Boot
@@ -26,11 +26,11 @@ func OfLoss(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.HostView, what
 	}
 	switch ranGuests := slices.ContainsFunc(e.Affected, func(g ft.AffectedGuest) bool { return g.Ran }); {
 	case l.Controls.InMaintenance(host.Host):
-		e.Planned, what = true, "has gone offline for its maintenance"
+		e.Planned, what = true, reasons.HostOfflineForMaintenance.With(host.Host)
 	case (host.ShutsDown || host.RecentShutdown) && !ranGuests:
-		e.Planned, what = true, "has shut down"
+		e.Planned, what = true, reasons.HostHasShutDown.With(host.Host)
 	}
-	e.Text = fmt.Sprintf("%s %s%s", host.Host, what, incident.DescribeAffected(e.Affected))
+	e.Text = what.String() + incident.DescribeAffected(e.Affected)
 	return e
 }
 

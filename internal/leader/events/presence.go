@@ -2,7 +2,6 @@ package events
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"ftagent/internal/ft/incident"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -34,12 +34,12 @@ func OfPresence(now time.Time, l *ledger.Ledger, v *ft.View) (all []ft.Event) {
 	for i := range v.Hosts {
 		host := &v.Hosts[i]
 		if host.State == ft.StateAlive && lost[host.Host] {
-			all = append(all, ft.Event{Kind: ft.EventPair, Host: host.Host, Presence: ft.PresenceBack, Text: fmt.Sprintf("%s is online again", host.Host)})
+			all = append(all, ft.Event{Kind: ft.EventPair, Host: host.Host, Presence: ft.PresenceBack, Text: reasons.HostOnlineAgain.With(host.Host).String()})
 		}
 		if host.State != ft.StateDead || lost[host.Host] || l.Controls.Forgot(host.Host) {
 			continue
 		}
-		all = append(all, OfLoss(now, l, v, host, "is lost"))
+		all = append(all, OfLoss(now, l, v, host, reasons.HostLost.With(host.Host)))
 	}
 	return all
 }
@@ -103,14 +103,14 @@ func OfRecovery(awaited map[string]string, l *ledger.Ledger, s *ft.Status) (all 
 		event := ft.Event{Kind: ft.EventPair, Pair: pair}
 		switch g := guests[pair]; {
 		case g != nil && isFullyProtected(g, lost) && g.State == ft.ServiceOff:
-			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" is shut off, with all replicas complete again"
+			event.Milestone, event.Text = ft.MilestoneProtected, reasons.CompleteAgainWhileOff.With(g.Called()).String()
 			event.Caveat = true
 		case g != nil && isFullyProtected(g, lost) && g.Protection == ft.ProtectionLevelDegraded:
-			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" has all of its replicas again, but is still degraded"
+			event.Milestone, event.Text = ft.MilestoneProtected, reasons.CompleteAgainButDegraded.With(g.Called()).String()
 		case g != nil && isFullyProtected(g, lost):
-			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" is protected again"
+			event.Milestone, event.Text = ft.MilestoneProtected, reasons.ProtectedAgain.With(g.Called()).String()
 		case g == nil && s.Settled && !l.FailoverRecord(pair).LastKnown.Protected(), !l.FailoverRecord(pair).LastKnown.Deleted.IsZero():
-			event.Milestone, event.Text = ft.MilestoneUnprotected, awaited[pair]+" is unprotected or deleted, and gets no new replica"
+			event.Milestone, event.Text = ft.MilestoneUnprotected, reasons.NoLongerAwaited.With(awaited[pair]).String()
 		default:
 			continue
 		}

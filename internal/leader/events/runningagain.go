@@ -1,9 +1,8 @@
 package events
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 )
 
 // A guest without protection goes down with its host, and nothing fails it over. This file records when such a guest runs again, so that
@@ -36,7 +35,7 @@ func OfRunningAgain(events []ft.Event, s *ft.Status) (all []ft.Event) {
 	}
 	for i := range s.Guests {
 		if g := &s.Guests[i]; down[g.Name] && g.State == ft.ServiceRunning && !isDown[g.Name] {
-			text := fmt.Sprintf("%s is running again on %s", g.Name, g.Host)
+			text := reasons.RunningAgain.With(g.Name, g.Host).String()
 			all = append(all, ft.Event{Kind: ft.EventPair, Guest: g.Name, Host: g.Host, Milestone: ft.MilestoneRunning, Text: text})
 		}
 	}

@@ -1,12 +1,12 @@
 package events
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/leader/archives"
 	"ftagent/internal/leader/reported"
@@ -23,7 +23,7 @@ type ShortageLog struct {
 // Events returns an event for each host whose shortage has begun, changed or ended. It ignores a change that the previous view
 // did not have, because the hosts' reports disagree for a moment while a guest moves.
 func (l *ShortageLog) Events(v *ft.View) (all []ft.Event) {
-	if v.Unsettled != "" {
+	if !v.Unsettled.IsZero() {
 		return nil
 	}
 	current, logged := describeShortages(v), map[ft.HostID]string{}
@@ -39,7 +39,7 @@ func (l *ShortageLog) Events(v *ft.View) (all []ft.Event) {
 		case text != "":
 			all = append(all, ft.Event{Kind: ft.EventPair, Host: host, Text: text, Caveat: true})
 		case v.Hosts[i].State == ft.StateAlive:
-			all = append(all, ft.Event{Kind: ft.EventPair, Host: host, Text: fmt.Sprintf("%s has enough capacity for the guests of its replicas again", host)})
+			all = append(all, ft.Event{Kind: ft.EventPair, Host: host, Text: reasons.ShortageEnded.With(host).String()})
 		}
 	}
 	l.seen, l.logged = current, logged
@@ -63,9 +63,9 @@ func describeShortages(v *ft.View) map[ft.HostID]string {
 	}
 	texts := map[ft.HostID]string{}
 	for host := range short {
-		texts[host] = fmt.Sprintf("%s would have too little capacity for %s after a failure", host, names(short[host]))
+		texts[host] = reasons.ShortageAfterFailure.With(host, names(short[host])).String()
 		if len(down[host]) > 0 {
-			texts[host] = fmt.Sprintf("%s has too little free memory to fail over %s", host, names(down[host]))
+			texts[host] = reasons.ShortageKeepsDown.With(host, names(down[host])).String()
 		}
 	}
 	return texts

@@ -1,7 +1,6 @@
 package hostloss
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/round"
 )
@@ -125,15 +125,14 @@ func (t *Tracker) detectMassLoss(isFirstStep bool) *leader.Braked {
 	if float64(len(lost)) <= t.State.Settings.Brake.ShareOrDefault()*float64(hostCount) && len(lostDomains) == 0 {
 		return nil
 	}
-	when := fmt.Sprintf("lost in %v", max(time.Second, lastLostAt.Sub(firstLostAt).Round(time.Second)))
+	why := reasons.ManyHostsLost.With(len(lost), hostCount, max(time.Second, lastLostAt.Sub(firstLostAt).Round(time.Second)))
 	if isFirstStep {
-		when = "already down when this leader was elected"
+		why = reasons.ManyHostsAlreadyDown.With(len(lost), hostCount)
 	}
-	text := fmt.Sprintf("%d of %d hosts %s", len(lost), hostCount, when)
 	if len(lostDomains) > 0 {
-		text += fmt.Sprintf(" (%v %s)", level, strings.Join(lostDomains, ", "))
+		why = reasons.WholeDomainsLost.With(why, level, strings.Join(lostDomains, ", "))
 	}
-	return &leader.Braked{Text: text, Hosts: lost, Last: lastLostAt, Runs: t.State.Ledger.Runs}
+	return &leader.Braked{Text: why, Hosts: lost, Last: lastLostAt, Runs: t.State.Ledger.Runs}
 }
 
 // appliedByOperator reports whether an operator started a run, as opposed to the leader.
@@ -153,7 +152,7 @@ func (t *Tracker) RecordReturnedHosts() {
 		}
 		e := ledger.Entry{Kind: ledger.EntryHostBack, Target: f.Target}
 		if hv.ReportVersion.Epoch == f.Seen.Epoch { // the epoch changes with each start of the agent
-			e.Detail = "its agent never stopped, so it was never off. Its fence device controls another machine"
+			e.Detail = reasons.WrongMachineFenced.With().String()
 		}
 		t.Propose(e)
 	}

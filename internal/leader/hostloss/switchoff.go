@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/retry"
@@ -33,7 +34,8 @@ func (fe *Fencer) FenceLostHosts() {
 	}
 	for _, h := range fe.HostsWorthFencing(fe.State.Settings.Failover.HasFence) {
 		if fe.State.Ledger.Controls.SwitchOff(h.Host) == nil && fe.silentForLong(h.Host) && !fe.TooManyOff() {
-			fe.beginSwitchOff(h.Host, 1, fmt.Sprintf("it is lost, and %s could continue elsewhere", JoinFirst(slices.Concat(h.Guests, h.Standbys), leader.NamesInMessageMax)))
+			why := reasons.FencingFreesGuests.With(JoinFirst(slices.Concat(h.Guests, h.Standbys), leader.NamesInMessageMax))
+			fe.beginSwitchOff(h.Host, 1, why.String())
 		}
 	}
 }
@@ -47,8 +49,8 @@ func (fe *Fencer) continueSwitchOff(switchOff ft.SwitchOff, running, failed lead
 	}
 	why := fe.whyAbortFencing(h)
 	switch {
-	case why != "":
-		fe.Propose(ledger.Entry{Kind: ledger.EntryFenceResult, Target: switchOff.Target, Attempt: switchOff.Attempt, Abort: true, Detail: why})
+	case !why.IsZero():
+		fe.Propose(ledger.Entry{Kind: ledger.EntryFenceResult, Target: switchOff.Target, Attempt: switchOff.Attempt, Abort: true, Detail: why.String()})
 	case !fe.maySwitchOff() || !fe.silentForLong(h): // a later Step tries again
 	case switchOff.Running:
 		fe.State.SwitchingOff[h] = running
@@ -70,7 +72,7 @@ func (fe *Fencer) maySwitchOff() bool {
 	if settings.Mode != leader.FailoverAuto || settings.HasFence == nil {
 		return false
 	}
-	return fe.PauseText() == "" && fe.State.Brake == nil
+	return fe.PauseText().IsZero() && fe.State.Brake == nil
 }
 
 // silentForLong reports whether a host has been unreachable for fence_after, so that its agent, if alive, has paused its
@@ -79,20 +81,20 @@ func (fe *Fencer) silentForLong(h ft.HostID) bool {
 	return fe.State.SilenceOf(fe.Now, fe.View, h) >= fe.State.Settings.Failover.FenceAfterOrDefault()
 }
 
-// whyAbortFencing returns why an attempt to fence a host should be aborted, or an empty string if the host is still lost.
-func (fe *Fencer) whyAbortFencing(h ft.HostID) string {
+// whyAbortFencing returns why an attempt to fence a host should be aborted, or no reason if the host is still lost.
+func (fe *Fencer) whyAbortFencing(h ft.HostID) ft.Reason {
 	hv, settings := fe.View.Host(h), fe.State.Settings.Failover
 	switch {
 	case settings.Mode != leader.FailoverAuto || settings.HasFence == nil || !settings.HasFence(h):
-		return "the leader's configuration does not allow it"
+		return reasons.FencingNotConfigured.With()
 	case hv == nil:
-		return "it is no longer a member of the cluster"
+		return reasons.NoLongerMember.With()
 	case fe.mayBeUpWithoutAgent(hv):
-		return "its agent was stopped"
+		return reasons.FencedAgentStopped.With()
 	case hv.State != ft.StateDead:
-		return "it is responding again"
+		return reasons.RespondingAgain.With()
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // TooManyOff reports whether fencing another host would exceed brake_share, counting the hosts that any leader has fenced

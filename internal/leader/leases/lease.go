@@ -2,12 +2,12 @@ package leases
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -33,7 +33,7 @@ type Claim struct {
 }
 
 // errTakeoverOpen tells a host to repeat its request, because the outcome of a takeover is still open.
-var errTakeoverOpen = &ft.Fault{Code: ft.FaultUnavailable, Text: "the guest is being moved to another host, or started there", Hint: "ask again"}
+var errTakeoverOpen = reasons.TakeoverOpen.With().Fault(ft.FaultUnavailable)
 
 // NewClaim looks up the guest of a lease request by its UUID. view is not called for the usual request from a guest's primary
 // host.
@@ -64,17 +64,16 @@ func (c Claim) Decide() (ft.LeaseDecision, []ledger.Entry, error) {
 	holder := c.Instance
 	switch {
 	case c.Started && c.isReportedOff(): // Without the note, the guest would count as stopped on purpose.
-		text := fmt.Sprintf("%s has not reported the start of the guest", holder.Host)
-		return ft.LeaseWait, nil, &ft.Fault{Code: ft.FaultUnavailable, Text: text, Hint: "ask again", NotApplied: true}
+		return ft.LeaseWait, nil, askAgain(reasons.StartUnreported.With(holder.Host))
 	case c.Down && holder.StartNote != ft.StartNote{}:
 		return ft.LeaseWait, []ledger.Entry{ledger.NoteStart(holder)}, nil
-	case holder.StartNote.IsOpen() && (c.guest.Takeover != nil || c.Rival() != ""): // libvirt must not start the guest
+	case holder.StartNote.IsOpen() && (c.guest.Takeover != nil || !c.Rival().IsZero()): // libvirt must not start the guest
 		return ft.LeaseWait, nil, nil
 	case c.guest.IsTarget(holder.Host, holder.Generation) && !c.Standalone:
 		return c.decideForTarget()
 	case c.Down && !c.Standalone, c.guest.Superseded(holder.Host, holder.Generation):
 		return c.refuse()
-	case c.Down && c.Rival() != "": // the host must not start the guest
+	case c.Down && !c.Rival().IsZero(): // the host must not start the guest
 		return ft.LeaseWait, nil, nil
 	case !c.guest.Spec.Protected && c.guest.MayRun(holder.Host, holder.Generation) == nil: // the guest is unprotected, so no replica can take over
 		return ft.LeaseGranted, nil, nil
@@ -89,14 +88,20 @@ func (c Claim) Decide() (ft.LeaseDecision, []ledger.Entry, error) {
 	case err != nil:
 		return c.refuse()
 	case !c.hostHasGuest():
-		text := fmt.Sprintf("%s has not reported the guest", holder.Host)
-		return ft.LeaseWait, nil, &ft.Fault{Code: ft.FaultUnavailable, Text: text, Hint: "ask again", NotApplied: true}
+		return ft.LeaseWait, nil, askAgain(reasons.ClaimedGuestUnreported.With(holder.Host))
 	case c.nameIsTaken(): // the guest has no record of its own, so none of its replicas can take over
 		return ft.LeaseGranted, nil, nil
 	case c.hasNamesake(): // the other guest is gone, so its record is replaced
 		return ft.LeaseGranted, []ledger.Entry{{Kind: ledger.EntryForget, Target: holder.Pair}, e}, nil
 	}
 	return ft.LeaseGranted, []ledger.Entry{e}, nil
+}
+
+// askAgain returns the error for a request that has changed nothing, and that the host must repeat.
+func askAgain(why ft.Reason) error {
+	fault := why.Fault(ft.FaultUnavailable)
+	fault.NotApplied = true
+	return fault
 }
 
 // decideForTarget answers the target host of the open takeover. If the guest is not running there yet, the target is asking
@@ -177,16 +182,16 @@ func (c Claim) mayRetire() bool {
 	return primaryHost.Guest(record.UUID) == nil || reported.IsPrimary(primaryHost.Guest(record.UUID))
 }
 
-// Rival returns why a guest that is down must not start automatically although its record allows it, or an empty string if it
+// Rival returns why a guest that is down must not start automatically although its record allows it, or no reason if it
 // may start.
-func (c Claim) Rival() string {
+func (c Claim) Rival() ft.Reason {
 	if host := assess.ServedElsewhere(c.view(), c.guest, c.Instance); host != "" {
-		return fmt.Sprintf("it is running on %s", host)
+		return reasons.RunsElsewhere.With(host)
 	}
 	if c.guest.Spec.Protected && c.nameIsTaken() {
-		return fmt.Sprintf("its metadata has the name of another guest, on %s", c.record.Host)
+		return reasons.MetadataNameTaken.With(c.record.Host)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // hasNamesake reports whether the ledger's record under the pair's name belongs to a guest with another UUID.

@@ -89,7 +89,7 @@ func (u *Updater) removedCopies(record ownership.Guest) (gone []ownership.Sighti
 func (u *Updater) mayStore(record *reported.Record) bool {
 	guestRecord := record.Ownership
 	switch {
-	case u.View.Unsettled != "":
+	case !u.View.Unsettled.IsZero():
 		return false
 	case !guestRecord.Spec.Protected, record.LastKnown.ProtectionEnded(), guestRecord.Takeover != nil, guestRecord.PrimaryHost != record.Host, u.InRun(guestRecord.Pair), guestRecord.Check() != nil:
 		return false

@@ -1,11 +1,11 @@
 package records
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -76,11 +76,11 @@ func restartEvents(record *reported.Record, guest *reported.Instance, next ft.Cr
 	name, host := guest.Guest.Called(), guest.Host.Host
 	event := ft.Event{
 		Kind: ft.EventFailover, Pair: record.Pair, Host: host, Remedy: next.Remedy, Guest: name, From: host,
-		Text: fmt.Sprintf("%s crashed on %s, and is being restarted there", name, host),
+		Text: reasons.RestartedAfterCrash.With(name, host).String(),
 	}
 	if next.Remedy == ft.RemedyGivenUp {
 		event.Outcome = ft.OutcomeFailed
-		event.Text = fmt.Sprintf("%s crashed on %s repeatedly, and will not be restarted again", name, host)
+		event.Text = reasons.GivenUpAfterCrashes.With(name, host).String()
 	}
 	return []ft.Event{event}
 }
@@ -92,7 +92,7 @@ func (c *crashPolicy) chooseCrashRemedy(record *reported.Record, guest *reported
 	switch {
 	case crashes.Remedy == ft.RemedyGivenUp, c.State.AwaitsArchives:
 		return crashes.Remedy, false
-	case !c.State.Automatic(c.Now), assess.WhyNoAutomaticStart(&c.State.Ledger, guest.Guest.UUID) != "":
+	case !c.State.Automatic(c.Now), !assess.WhyNoAutomaticStart(&c.State.Ledger, guest.Guest.UUID).IsZero():
 		return ft.RemedyOperator, crashes.Remedy != ft.RemedyOperator
 	case (crashes.Remedy == ft.RemedyRestart || crashes.Remedy == ft.RemedyFailover) && c.Ago(crashes.At) < assess.RemedyTimeout:
 		return crashes.Remedy, false

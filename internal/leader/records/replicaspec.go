@@ -3,15 +3,14 @@ package records
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -65,10 +64,7 @@ func UnprotectIn(c *assess.Cluster, pair string) ([]ledger.Entry, error) {
 		return nil, explainRefusedSpec(guestRecord, name, err)
 	}
 	if host := mayHaveMovedTo(c, guestRecord); host != "" && !slices.Contains(lost, host) {
-		return nil, &ft.Fault{
-			Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Hint: "try again when it is running; see ftctl status " + text.Shell(name),
-			Text: fmt.Sprintf("a switchover of %s was interrupted, so its newest data may be on %s or on %s", name, guestRecord.PrimaryHost, host),
-		}
+		return nil, refusal(ft.CauseCatchingUp, reasons.SwitchoverInterrupted.With(name, guestRecord.PrimaryHost, host))
 	}
 	return c.State.Ledger.ExportUnprotect(ended, lost), nil
 }
@@ -111,19 +107,12 @@ func mayHaveMovedTo(c *assess.Cluster, record ownership.Guest) ft.HostID {
 
 // explainRefusedSpec explains to an operator why a guest's ownership record refuses to be protected or unprotected.
 func explainRefusedSpec(record ownership.Guest, name string, err error) error {
-	quoted := text.Shell(name)
 	switch {
 	case errors.Is(err, ownership.ErrTakeover):
-		return &ft.Fault{
-			Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: fmt.Sprintf("%s has a failover or switchover to %s in progress", name, record.Takeover.To),
-			Hint: "try again when that has finished; see ftctl status " + quoted,
-		}
+		return refusal(ft.CauseCatchingUp, reasons.TakeoverInProgress.With(name, record.Takeover.To))
 	case errors.Is(err, ownership.ErrOnlyReplica):
 		host := cmp.Or(append(record.HostsWith(ownership.Current, ownership.MaybePrimary), record.HostsWith(ownership.Behind)...)...)
-		return &ft.Fault{
-			Code: ft.FaultRefused, Text: fmt.Sprintf("the disk of %s on %s has failed, and only its replica on %s has its data", name, record.PrimaryHost, host),
-			Hint: "move it there first: ftctl switch " + quoted + ", or ftctl failover " + quoted,
-		}
+		return reasons.OnlyReplicaHasData.With(name, record.PrimaryHost, host).Fault(ft.FaultRefused)
 	}
 	return err
 }
@@ -166,8 +155,12 @@ func CheckStays(l *ledger.Ledger, guest ft.Instance) error {
 	if to == "" {
 		return nil
 	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: fmt.Sprintf("%s is being migrated to %s by plan %s", guest.Domain, to, l.Run.Plan.ID),
-		Hint: "try again when the migration has finished; see ftctl plan show --follow",
-	}
+	return refusal(ft.CauseInPlan, reasons.BeingMigratedByPlan.With(guest.Domain, to, l.Run.Plan.ID))
+}
+
+// refusal returns the error for a request that may succeed later.
+func refusal(cause ft.Cause, why ft.Reason) error {
+	fault := why.Fault(ft.FaultRefused)
+	fault.Cause = cause
+	return fault
 }

@@ -1,13 +1,13 @@
 package records
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/contact"
@@ -310,7 +310,7 @@ func terminationEvents(record *reported.Record, guest *reported.Instance, stop f
 		return nil
 	}
 	host := guest.Host.Host
-	what := fmt.Sprintf("%s was terminated, because %s", guest.Guest.Called(), guest.Guest.Breakdown.Text(host))
+	what := reasons.TerminatedAfterBreakdown.With(guest.Guest.Called(), guest.Guest.Breakdown.Text(host)).String()
 	return []ft.Event{{Kind: ft.EventFailover, Pair: record.Pair, Host: host, Text: what}}
 }
 

@@ -1,10 +1,10 @@
 package reported
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 )
 
 // DiskChanges returns the differences between a guest's disks and its replicas that the ledger should store, or nil if there
@@ -63,12 +63,11 @@ func OfflineChanges(lastKnown ft.LastKnownGuest, primary Instance) string {
 	return lastKnown.DefinitionChanges
 }
 
-// OfflineChangesText returns a sentence about the changes to a shut-off guest that its replica does not have, or an empty string if there
-// are none.
-func OfflineChangesText(record *Record, instances []Instance) string {
+// OfflineChangesReason describes the changes to a shut-off guest that its replica does not have, if there are any.
+func OfflineChangesReason(record *Record, instances []Instance) ft.Reason {
 	changes := OfflineChanges(record.LastKnown, Find(instances, ft.Instance{Host: record.Host, UUID: record.UUID}))
 	if changes == "" || record.LastKnown.Host != record.Host {
-		return ""
+		return ft.Reason{}
 	}
-	return fmt.Sprintf("its replica is missing changes made while the guest was shut off (%s)", changes)
+	return reasons.ReplicaMissingOfflineChanges.With(changes)
 }

@@ -1,21 +1,21 @@
 package reported
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 )
 
-// WhyClosed returns why a host accepts no guests, or an empty string if it does. h is nil for a host that is gone.
-func WhyClosed(h *ft.Host, name ft.HostID) string {
+// WhyClosed returns why a host accepts no guests, or no reason if it does. h is nil for a host that is gone.
+func WhyClosed(h *ft.Host, name ft.HostID) ft.Reason {
 	if h == nil {
-		return fmt.Sprintf("%s is gone", name)
+		return reasons.HostGone.With(name)
 	}
 	if e, why := h.Closed(); e != ft.ExcludedNot {
-		return fmt.Sprintf("%s is %s", name, why)
+		return reasons.HostClosed.With(name, why)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // StateOf returns the state of a host in the view's snapshot. An unknown host counts as dead.
@@ -77,7 +77,7 @@ func OrDead(h *ft.HostView, name ft.HostID) *ft.HostView {
 // to, or be switched over to it. Otherwise it returns nil.
 func CheckUpgraded(v *ft.View, p *ft.Pair, to ft.HostID) *ft.Refusal {
 	if p.Waits != "" {
-		return &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("%s cannot be moved, resynced or switched over now: %s", p.Name, p.Waits)}
+		return &ft.Refusal{Code: ft.RefusedVersion, Detail: reasons.UpgradeBlocksMoves.With(p.Name, p.Waits).String()}
 	}
 	if h := v.Host(to); h != nil {
 		return ft.Unable{Unsupported: h.Unsupported}.Refusal(to, p.Mechanism)

@@ -1,12 +1,12 @@
 package reported
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 )
 
@@ -63,19 +63,19 @@ func (s Instance) ReplicatesTo(replica Instance) bool {
 // sign of trouble. The result is then ready by the time the replica's host reports the result of its own probe.
 func (s Instance) EarlyProbePeriod() time.Duration { return s.Tolerance().StallTimeout() }
 
-// WhyUnready returns why a secondary's host could not run the guest and serve clients now, or an empty string if it could.
-func (s Instance) WhyUnready() string {
+// WhyUnready returns why a secondary's host could not run the guest and serve clients now, or no reason if it could.
+func (s Instance) WhyUnready() ft.Reason {
 	switch g := s.Guest; {
 	case g.Unready != "":
-		return fmt.Sprintf("%s could not start the guest, because %s", s.Host.Host, g.Unready)
+		return reasons.ReplicaHostUnready.With(s.Host.Host, g.Unready)
 	case len(g.NoLink) > 0:
-		return fmt.Sprintf("no client would reach the guest on %s, which has no link on %s", s.Host.Host, strings.Join(g.NoLink, ", "))
+		return reasons.ReplicaHostWithoutLink.With(s.Host.Host, strings.Join(g.NoLink, ", "))
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // IsReady reports whether nothing is known that would keep a replica from taking over. See WhyUnready.
-func (s Instance) IsReady() bool { return s.WhyUnready() == "" }
+func (s Instance) IsReady() bool { return s.WhyUnready().IsZero() }
 
 // Tolerance returns how long the instance tolerates missing heartbeats from its peer.
 func (s Instance) Tolerance() ft.Tolerance { return s.Health().Tolerance }

@@ -23,7 +23,7 @@ func TestWhyAUniqueCopyIsNotSetAside(t *testing.T) {
 		{&ft.ImageCheck{Finding: ft.ImageOwn}, 10, "saved memory"},
 	} {
 		s := Instance{&ft.HostView{}, &ft.Guest{ImageCheck: tt.check, Demand: ft.Resources{DiskGiB: 10}}}
-		got := s.whyNotSetAside(&ft.Host{Free: ft.Resources{DiskGiB: tt.freeGiB}})
+		got := s.whyNotSetAside(&ft.Host{Free: ft.Resources{DiskGiB: tt.freeGiB}}).String()
 		if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
 			t.Errorf("%+v with %d GiB free: got %q, want %q", tt.check, tt.freeGiB, got, tt.want)
 		}

@@ -2,12 +2,11 @@ package reported
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 )
 
 // A stale copy may be the only one with some of its guest's writes, for example after ftctl failover --outdated. Such a "unique"
@@ -55,7 +54,7 @@ func (c *Index) UniqueCopies(v *ft.View) (all map[string][]ft.UniqueCopy) {
 		if all == nil {
 			all = map[string][]ft.UniqueCopy{}
 		}
-		unique := ft.UniqueCopy{Host: s.Host.Host, Obstacle: s.whyNotSetAside(HostByName(v, s.Host.Host)), Discard: DiscardCommand(s)}
+		unique := ft.UniqueCopy{Host: s.Host.Host, Obstacle: s.whyNotSetAside(HostByName(v, s.Host.Host)), Name: s.Guest.Name}
 		all[s.Guest.UUID] = append(all[s.Guest.UUID], unique)
 	}
 	return all
@@ -67,38 +66,38 @@ func HasUniqueCopy(v *ft.View, uuid string, host ft.HostID) bool {
 }
 
 // RemedyFor tells an operator what to do about a copy that may hold unique writes.
-func RemedyFor(unique ft.UniqueCopy) string {
-	return "copy what you need from it, and then run " + unique.Discard
+func RemedyFor(unique ft.UniqueCopy) ft.Reason {
+	return reasons.RescueAndDiscard.With(unique.Name, unique.Host)
 }
 
 // UndefineCommand returns the command that removes a domain from its host, and keeps its images. Without the flags, libvirt refuses a
 // domain that has UEFI, saved memory, snapshots or checkpoints, and deletes the TPM state.
 func UndefineCommand(g ft.Guest) string {
-	command := "virsh undefine " + text.Shell(g.Name) + " --keep-nvram --keep-tpm --managed-save --snapshots-metadata --checkpoints-metadata"
+	command := reasons.UndefineCopy.With(g.Name).String()
 	if g.State.Active() {
-		return "virsh destroy " + text.Shell(g.Name) + "; " + command
+		return reasons.DestroyAndUndefineCopy.With(g.Name, command).String()
 	}
 	return command
 }
 
 // whyNotSetAside returns the value for ft.UniqueCopy.Obstacle. host is the host of the copy.
-func (s Instance) whyNotSetAside(host *ft.Host) string {
+func (s Instance) whyNotSetAside(host *ft.Host) ft.Reason {
 	check := s.Guest.ImageCheck
 	switch {
 	case check == nil, check.Finding == ft.ImagePending:
-		return "it has not been checked yet"
+		return reasons.CopyUnchecked.With()
 	case check.ForbidsRemoval():
-		return "another guest may use its images"
+		return reasons.CopyImagesMayBeInUse.With()
 	case !check.OnlyImages:
-		return "it may have saved memory"
+		return reasons.CopyMayHaveMemory.With()
 	case s.Metadata().TPM != "": // libvirt has one TPM state for each UUID, and the images may be sealed to this one.
-		return "a replica would replace its TPM state"
+		return reasons.CopyHasTPMState.With()
 	case s.Metadata().LocalDiskFailure != "":
-		return "its disk has failed"
+		return reasons.CopyDiskFailed.With()
 	case host.Free.DiskGiB < s.Guest.Demand.DiskGiB:
-		return "there is no space beside it"
+		return reasons.NoSpaceBesideCopy.With()
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // MayHaveOwnWrites reports whether a stale copy may have writes that no other copy has.
@@ -119,15 +118,10 @@ func (s Instance) SnapshotNames() string {
 		return points.Snapshots.String()
 	}
 	if check := s.Guest.ImageCheck; check != nil && check.WithSnapshots != "" {
-		return "see qemu-img snapshot -l " + text.Shell(check.WithSnapshots)
+		return reasons.ListCopySnapshots.With(check.WithSnapshots).String()
 	}
 	return ""
 }
 
 // DataGiB returns the amount of data in an instance's images. If the exact amount is unknown, it is rounded up to whole GiB.
 func (s Instance) DataGiB() float64 { return cmp.Or(s.Guest.DataGiB, float64(s.Guest.CopyGiB)) }
-
-// DiscardCommand returns the ftctl command that deletes a stale copy.
-func DiscardCommand(s StaleCopy) string {
-	return fmt.Sprintf("ftctl discard %s %s", text.Shell(s.Guest.Name), s.Host.Host)
-}

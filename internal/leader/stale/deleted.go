@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -20,11 +21,11 @@ func (r *Remover) CleanUpDeletedGuests() {
 			r.Propose(ledger.Entry{Kind: ledger.EntryObserved, LastKnown: []ft.LastKnownChange{{Pair: g.Pair, UUID: g.UUID, LastKnown: lastKnown}}})
 		case r.OpenRequest(g.Pair).Open():
 			request := r.OpenRequest(g.Pair)
-			request.Code, request.Why = "", "it was deleted on "+string(g.Host)
+			request.Code, request.Why = "", reasons.WasDeletedOn.With(g.Host).String()
 			r.UpdateRequest(request, ft.RequestWithdrawn)
 		case lastKnown.Protected() && r.nothingRemains(g): // end the protection; false means that the guest's host was not lost
 			r.Propose(ledger.Entry{Kind: ledger.EntryObserved, LastKnown: []ft.LastKnownChange{{Pair: g.Pair, UUID: g.UUID, LastKnown: lastKnown.WithProtectionEnded(lastKnown.Generation, false)}}})
-		case r.Now.Before(g.Until), r.State.HoldReason != "":
+		case r.Now.Before(g.Until), !r.State.HoldReason.IsZero():
 		case Vanished(r.View, g.Pair):
 			r.Propose(ledger.Entry{Kind: ledger.EntryForget, Target: g.Pair})
 		case reported.IsReporting(r.View.Host(g.Host)): // an unreachable host may have defined the guest again

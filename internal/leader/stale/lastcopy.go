@@ -3,11 +3,10 @@ package stale
 import (
 	"slices"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ownership"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
-	"ftagent/internal/monitor/summary"
 )
 
 // A stale copy may be all that is left of its guest. The status then says so, and advises how to recover the guest from the copy,
@@ -32,19 +31,19 @@ func (sv *Survey) describeLastCopy(s reported.StaleCopy, status *ft.StaleCopy) {
 	switch {
 	case !status.Kept && !s.Ownership.Spec.Protected: // The reason says that it may be the last copy, and when it is removed.
 	case len(others) > 0, slices.ContainsFunc(HostsWithCopies(s.Ownership, nil), isAway):
-		status.Reason = "it may be the guest's last copy, because no host that responds has a current one"
+		status.Reason = reasons.MayBeLastCopy.With().String()
 	default:
-		status.Reason = "it is the guest's last copy"
+		status.Reason = reasons.IsLastCopy.With().String()
 	}
 	name := s.Guest.Name
 	switch a := sv.Assess(s.Ownership.Pair); {
 	case a.PairInView() != nil && a.Record().UUID == s.Guest.UUID && a.IsLastResort(s.Instance):
-		status.Recover.Line = summary.Command("ftctl failover", a.PairInView().Called(), " --outdated")
+		status.Recover.Line = reasons.FailOverToCopy.With(a.PairInView().Called()).String()
 	case s.StoredState() == ft.FormerPrimary:
-		status.Recover = ft.Command{Line: "ftctl free " + text.Shell(name) + " && virsh start " + text.Shell(name), On: s.Host.Host}
+		status.Recover = ft.Command{Line: reasons.FreeAndStartCopy.With(name).String(), On: s.Host.Host}
 	default:
-		status.Reason += "; no command starts this replica, but a new guest can use its images"
-		status.Recover = ft.Command{Line: "virsh domblklist " + text.Shell(name), On: s.Host.Host}
+		status.Reason += "; " + reasons.CopyCannotBeStarted.With().String()
+		status.Recover = ft.Command{Line: reasons.ListCopyImages.With(name).String(), On: s.Host.Host}
 	}
 }
 

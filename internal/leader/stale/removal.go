@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -38,7 +39,7 @@ func NewRemover(r *round.Round) *Remover {
 func (r *Remover) DropStaleCopies() {
 	r.State.Dropping = maps.Clone(r.State.Dropping)
 	maps.DeleteFunc(r.State.Dropping, func(_ string, at time.Time) bool { return r.Ago(at) >= removalResendInterval })
-	if r.State.HoldReason != "" || !r.View.Majority {
+	if !r.State.HoldReason.IsZero() || !r.View.Majority {
 		return
 	}
 	for _, s := range r.staleSurvey.staleCopies() {
@@ -132,8 +133,8 @@ func Removals(l *ledger.Ledger, v *ft.View, uuid string) (all []leader.InstanceR
 // CheckNoUniqueCopy returns an error if a host has a unique copy of a guest that cannot be set aside for a replica.
 func CheckNoUniqueCopy(v *ft.View, uuid string, host ft.HostID) error {
 	for _, unique := range v.UniqueCopies[uuid] {
-		if unique.Host == host && unique.Obstacle != "" {
-			return fmt.Errorf("the old copy on %s may hold unique writes, and %s; %s", host, unique.Obstacle, reported.RemedyFor(unique))
+		if unique.Host == host && !unique.Obstacle.IsZero() {
+			return reasons.UniqueCopyInTheWay.With(host, unique.Obstacle, reported.RemedyFor(unique))
 		}
 	}
 	return nil

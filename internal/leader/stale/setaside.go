@@ -1,12 +1,12 @@
 package stale
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
@@ -48,8 +48,8 @@ func listSetAside(v *ft.View) (all []ft.StaleCopy) {
 func describeSetAside(host ft.HostID, c ft.SetAsideCopy) ft.StaleCopy {
 	return ft.StaleCopy{
 		Name: c.Name, UUID: c.UUID, Host: host, Kind: c.Kind, DataGiB: c.DataGiB, Kept: true, Unique: true,
-		Reason: "it was set aside, and may have writes that the guest does not have, so first copy what you need from " + strings.Join(c.Images, ", "),
-		Help:   ft.Command{Line: fmt.Sprintf("ftctl discard %s %s", text.Shell(c.Name), host)},
+		Reason: reasons.CopySetAside.With(strings.Join(c.Images, ", ")).String(),
+		Help:   ft.Command{Line: reasons.DiscardCopy.With(c.Name, host).String()},
 	}
 }
 
@@ -59,9 +59,7 @@ func discardSetAside(v *ft.View, r wire.DiscardRequest) (ft.StaleCopy, leader.In
 	i := slices.IndexFunc(all, func(c ft.StaleCopy) bool { return c.UUID == r.UUID && c.Host == r.Host })
 	switch {
 	case i < 0:
-		return ft.StaleCopy{}, leader.InstanceRequest{}, &ft.Fault{
-			Code: ft.FaultRefused, Text: fmt.Sprintf("%q reports no stale copy of guest %q", r.Host, r.UUID), Hint: "ftctl status lists the stale copies",
-		}
+		return ft.StaleCopy{}, leader.InstanceRequest{}, reasons.NoSuchStaleCopy.With(strconv.Quote(string(r.Host)), strconv.Quote(r.UUID)).Fault(ft.FaultRefused)
 	case r.OnlySafe:
 		return all[i], leader.InstanceRequest{}, &ft.Fault{Code: ft.FaultRefused, Text: all[i].Reason}
 	}

@@ -2,11 +2,11 @@ package stale
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ownership"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
 )
@@ -40,21 +40,21 @@ const (
 	removeExpired
 )
 
-var disposalReasons = [...]string{
-	keepLastCopy:      "its guest was not found on any host, and it may be the last copy, so first copy what you need",
-	keepFormerPrimary: "it may have writes from before a failover that the guest does not have, so first copy what you need",
-	keepReusable:      "its failover gave up no flushed write, but is not known to be clean; a new replica may reuse it",
-	keepRedundant:     "its failover was clean, and no acknowledged write was lost",
-	keepPassedOver:    "it may have writes that were discarded when the guest used older disks, so first copy what you need",
-	keepFailedDisk:    "its disk has failed, so first repair that disk",
-	KeepSnapshots:     "it has snapshots that the guest does not have",
-	awaitPrimaryHost:  "it may be the last copy, and is removed when the guest's host has responded",
-	AwaitReplacement:  "it is removed when the guest runs with all of its replicas",
-	awaitExpiry:       "its failover was clean, so it is removed automatically",
-	awaitFailback:     "its failover was clean, and it is kept until the guest has returned to its preferred host",
-	removeExpired:     "the leader will remove it, because its failover was clean and protect.keep_stale has passed",
-	removeUnprotected: "the leader will remove it, because its guest is no longer protected",
-	removeReplaced:    "the leader will remove it, because it was replaced",
+// disposalReasons has the reasons that are the same for every copy. ReasonFor knows the others.
+var disposalReasons = [...]ft.Reason{
+	keepLastCopy:      reasons.CopyWithoutGuest.With(),
+	keepFormerPrimary: reasons.CopyFromBeforeFailover.With(),
+	keepReusable:      reasons.CopyReusable.With(),
+	keepRedundant:     reasons.CopyRedundant.With(),
+	keepPassedOver:    reasons.CopyPassedOver.With(),
+	keepFailedDisk:    reasons.CopyOnFailedDisk.With(),
+	awaitPrimaryHost:  reasons.CopyAwaitsGuestHost.With(),
+	AwaitReplacement:  reasons.CopyAwaitsReplacement.With(),
+	awaitExpiry:       reasons.CopyAwaitsExpiry.With(),
+	awaitFailback:     reasons.CopyAwaitsFailback.With(),
+	removeExpired:     reasons.CopyExpired.With(),
+	removeUnprotected: reasons.CopyOfUnprotected.With(),
+	removeReplaced:    reasons.CopyReplaced.With(),
 }
 
 // needsOperator reports whether only an operator may remove the stale copy.
@@ -122,19 +122,19 @@ func (sv *Survey) ImageCheckOf(s reported.StaleCopy) ft.ImageCheck {
 }
 
 // ReasonFor says why a stale copy is kept, or when it is removed.
-func (sv *Survey) ReasonFor(s reported.StaleCopy, outcome Disposal) string {
+func (sv *Survey) ReasonFor(s reported.StaleCopy, outcome Disposal) ft.Reason {
 	reason := disposalReasons[outcome]
 	if outcome == KeepSnapshots {
-		reason += fmt.Sprintf(" (%s)", s.SnapshotNames())
+		reason = reasons.CopyHasSnapshots.With(s.SnapshotNames())
 	} else if s.HasSnapshots() {
-		reason += fmt.Sprintf("; it also has snapshots (%s)", s.SnapshotNames())
+		reason = ft.JoinReasons("; ", reason, reasons.CopyAlsoHasSnapshots.With(s.SnapshotNames()))
 	}
 	check := sv.ImageCheckOf(s)
 	switch {
 	case outcome == keepDoubtfulImages, outcome == awaitImageCheck:
-		return check.Reason(s.Host.Host)
+		return ft.Verbatim(check.Reason(s.Host.Host))
 	case check.IsForeign(), check.ForbidsRemoval():
-		return reason + "; " + check.Reason(s.Host.Host)
+		return ft.JoinReasons("; ", reason, ft.Verbatim(check.Reason(s.Host.Host)))
 	}
 	return reason
 }
@@ -236,7 +236,8 @@ func (sv *Survey) describeStaleCopy(s reported.StaleCopy) ft.StaleCopy {
 	status := ft.StaleCopy{
 		Name: s.Guest.Name, UUID: s.Guest.UUID, Host: s.Host.Host, Kind: ft.StaleReplica, DataGiB: s.DataGiB(),
 		Kept: outcome.needsOperator(), Safe: sv.IsSafeToDelete(s, outcome), AwaitsFailback: outcome == awaitFailback,
-		Reason: sv.ReasonFor(s, outcome), Snapshots: s.HasSnapshots(), Help: ft.Command{Line: reported.DiscardCommand(s)},
+		Reason: sv.ReasonFor(s, outcome).String(), Snapshots: s.HasSnapshots(),
+		Help:   ft.Command{Line: reasons.DiscardCopy.With(s.Guest.Name, s.Host.Host).String()},
 		Unique: s.MayBeUnique(&sv.State.Ledger),
 	}
 	if !status.Safe {

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -112,7 +113,7 @@ func (r *recorder) heardHost(view *ft.HostView) uptime.Host {
 		host.Lost = host.Booted
 	}
 	if !wasRecordedAsLost(r.State.Ledger.Events, view.Host, lastHeard) {
-		event := events.OfLoss(r.Now, &r.State.Ledger, r.View, &ft.HostView{Host: view.Host}, "was lost and has booted again")
+		event := events.OfLoss(r.Now, &r.State.Ledger, r.View, &ft.HostView{Host: view.Host}, reasons.HostLostAndBooted.With(view.Host))
 		event.Since = host.Lost
 		if !slices.ContainsFunc(r.record.Guests, (*uptime.Guest).ShouldRun) { // The site was shut down in order.
 			event.Planned, event.Text = true, fmt.Sprintf("%s has booted again while all guests were stopped", view.Host)

@@ -2,12 +2,12 @@ package verify
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/allowedhosts"
@@ -31,7 +31,7 @@ const verifyRetryDelay = time.Hour
 func StartDue(rd *round.Round) {
 	s := rd.State.Settings.Verify
 	hasLogResync := slices.ContainsFunc(rd.View.Protected, func(c ft.PairView) bool { return !c.Protection.LogResync.IsZero() })
-	if s.Every == 0 && !hasLogResync || rd.State.HoldReason != "" {
+	if s.Every == 0 && !hasLogResync || !rd.State.HoldReason.IsZero() {
 		return
 	}
 	retryDelay := min(cmp.Or(s.Every, verifyRetryDelay), verifyRetryDelay)
@@ -148,7 +148,7 @@ func verifyAction(now time.Time, v *ft.View, r wire.VerifyRequest, busy map[ft.H
 	}
 	for _, h := range []ft.HostID{p.Primary.Host, host} {
 		if other := busy[h]; other != "" && other != pair && !r.Stop {
-			return leader.VerifyAction{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: fmt.Sprintf("%s is busy with the verification of %s", h, other)}
+			return leader.VerifyAction{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: reasons.HostBusyVerifying.With(h, other).String()}
 		}
 	}
 	began, protection := now.Truncate(time.Millisecond), v.ProtectedPair(pair).Protection
@@ -164,52 +164,56 @@ func verifyAction(now time.Time, v *ft.View, r wire.VerifyRequest, busy map[ft.H
 // test-booted now. If host is empty, it uses the first replica.
 func VerifiableReplica(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire.SecondaryRef, *ft.Refusal) {
 	p, pairView := ft.PairByName(v.Snapshot.Pairs, pair), v.ProtectedPair(pair)
-	refuse := func(code, why string) (ft.HostID, wire.SecondaryRef, *ft.Refusal) {
-		return "", wire.SecondaryRef{}, &ft.Refusal{Code: code, Detail: pair + " " + why}
-	}
 	switch {
 	case p == nil || pairView == nil || !p.Mechanism.Has(ft.DiskReplica):
-		return refuse(ft.RefusedMechanism, "is not a mirrored guest")
+		return refuse(ft.RefusedMechanism, reasons.NotMirrored.With(pair))
 	case pairView.Protection.State == ft.ProtectionUnknown && ranAtLastReport(v, pairView.UUID):
-		return refuse(ft.RefusedUnreachable, "is not known to be protected: "+cmp.Or(pairView.Protection.Reason, "its host has not reported it yet"))
+		return refuse(ft.RefusedUnreachable, reasons.NotKnownProtected.With(pair, whyUnknown(pairView)))
 	case !p.Runs() || pairView.Protection.State == ft.ProtectionUnknown:
-		return refuse(ft.RefusedNotSecondary, "must be running: "+cmp.Or(pairView.Protection.Reason, "its host has not reported it yet"))
+		return refuse(ft.RefusedNotSecondary, reasons.MustBeRunning.With(pair, whyUnknown(pairView)))
 	case pairView.Protection.Suspended != nil:
-		return refuse(ft.RefusedNotSecondary, "has no replica in sync during its backup; try again when the backup has finished")
+		return refuse(ft.RefusedNotSecondary, reasons.NoReplicaDuringBackup.With(pair))
 	case pairView.Protection.State == ft.ProtectionMoving:
-		return refuse(ft.RefusedNotSecondary, "is moving or adding a replica; try again when the replica is in sync")
+		return refuse(ft.RefusedNotSecondary, reasons.ReplicaStillMoving.With(pair))
 	case len(p.Secondaries) == 0 || pairView.Protection.State != ft.ProtectionProtected:
-		return refuse(ft.RefusedNotSecondary, "has no replica in sync: it is "+pairView.Protection.State.String())
+		return refuse(ft.RefusedNotSecondary, reasons.NoReplicaToVerify.With(pair, pairView.Protection.State))
 	case pairView.Protection.Shared:
-		return refuse(ft.RefusedDisk, "has no replica, because all its disks are on shared storage")
+		return refuse(ft.RefusedDisk, reasons.NoLocalDiskToVerify.With(pair))
 	case !pairView.Protection.Required:
-		return refuse(ft.RefusedVersion, "does not use the relay yet; see ftctl status")
+		return refuse(ft.RefusedVersion, reasons.RelayNotUsedYet.With(pair))
 	}
 	host = cmp.Or(host, p.FirstSecondary().Host)
 	m := pairView.Protection.ReplicaOn(host)
-	if !p.HasSecondaryOn(host) || m.Reason != "" {
-		return refuse(ft.RefusedNotSecondary, leader.JoinReasons("has no replica in sync on "+string(host), m.Reason))
+	if !p.HasSecondaryOn(host) || !m.Why.IsZero() {
+		return refuse(ft.RefusedNotSecondary, ft.JoinReasons("; ", reasons.NoReplicaToVerifyOn.With(pair, host), m.Why))
 	}
 	return host, wire.SecondaryRef{
 		Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair, UUID: p.Primary.UUID, Generation: cmp.Or(m.Generation, pairView.Protection.Generation),
 	}, nil
 }
 
+// refuse returns the results of a search for a replica that has found none.
+func refuse(code string, why ft.Reason) (ft.HostID, wire.SecondaryRef, *ft.Refusal) {
+	return "", wire.SecondaryRef{}, &ft.Refusal{Code: code, Detail: why.String()}
+}
+
+// whyUnknown returns why the protection of a guest is unknown.
+func whyUnknown(pairView *ft.PairView) ft.Reason {
+	return ft.FirstReason(pairView.Protection.Why(), reasons.GuestNotReportedYet.With())
+}
+
 // verifiableReplicaOfOff is VerifiableReplica for a guest that is shut off. Such a guest can be verified, but not test-booted.
 // host is empty only if the guest has no replica.
 func verifiableReplicaOfOff(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire.SecondaryRef, *ft.Refusal) {
 	p := ft.PairByName(v.Snapshot.Pairs, pair)
-	refuse := func(code, why string) (ft.HostID, wire.SecondaryRef, *ft.Refusal) {
-		return "", wire.SecondaryRef{}, &ft.Refusal{Code: code, Detail: pair + " " + why}
-	}
 	own, replica := ReplicationOn(v, p.Off.Host, p.Off.UUID), ReplicationOn(v, host, p.Off.UUID)
 	switch {
 	case own == nil || !p.HasSecondaryOn(host):
-		return refuse(ft.RefusedNotSecondary, "is shut off, and has no replica in sync")
+		return refuse(ft.RefusedNotSecondary, reasons.OffWithoutReplica.With(pair))
 	case len(own.Shared) > 0 && own.Copied() == 0:
-		return refuse(ft.RefusedDisk, "has no replica, because all its disks are on shared storage")
+		return refuse(ft.RefusedDisk, reasons.NoLocalDiskToVerify.With(pair))
 	case replica == nil || !reported.IsReporting(v.Host(host)):
-		return refuse(ft.RefusedUnreachable, fmt.Sprintf("is shut off, and %s has not reported its replica", host))
+		return refuse(ft.RefusedUnreachable, reasons.OffWithUnreportedReplica.With(pair, host))
 	}
 	ref := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair, UUID: p.Off.UUID, Generation: own.Replicas().Current().On(host).Generation}
 	return host, ref, nil
@@ -232,12 +236,10 @@ func Bootable(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire.Secondar
 	}
 	host, ref, refusal := VerifiableReplica(v, pair, host)
 	if refusal == nil && !allowedhosts.IsAllowed(v, p, host) {
-		why := fmt.Sprintf("%s cannot be test-booted on %s, which is not among its allowed hosts; run ftctl rebalance", p.Called(), host)
-		return "", wire.SecondaryRef{}, &ft.Refusal{Code: ft.RefusedDestination, Detail: why}
+		return refuse(ft.RefusedDestination, reasons.TestBootHostNotAllowed.With(p.Called(), host))
 	}
 	if h := v.Host(host); h != nil && h.Driver == ft.DriverSimulated {
-		why := fmt.Sprintf("%s cannot test-boot a replica, because its guests are simulated and have no operating system", host)
-		return "", wire.SecondaryRef{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: why}
+		return refuse(ft.RefusedMechanism, reasons.TestBootSimulated.With(host))
 	}
 	return host, ref, refusal
 }

@@ -1,11 +1,10 @@
 package view
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -23,21 +22,21 @@ func (c *pairMaker) checkDisks(protection ft.PairProtection, primary, secondary 
 	switch {
 	case protection.State == ft.ProtectionDegraded:
 	case len(changes.Added) > 0:
-		protection = asDegraded(protection, fmt.Sprintf("its replica on %s is missing the new %s", replicaHost, ft.NameDisks(changes.Added)))
+		protection = asDegraded(protection, reasons.ReplicaMissingNewDisks.With(replicaHost, ft.NameDisks(changes.Added)))
 	case changes.Moved:
-		protection = asDegraded(protection, "a disk on shared storage was detached, or has a different image")
+		protection = asDegraded(protection, reasons.SharedDiskChanged.With())
 	}
 	protection.NeedsForce = len(changes.Added) > 0 || changes.Moved
 	if protection.NeedsForce {
-		protection.Reason = leader.JoinReasons(protection.Reason, fmt.Sprintf("a failover to %s would need --force", replicaHost))
+		protection.SetReason(ft.JoinReasons("; ", protection.Why(), reasons.FailoverWouldNeedForce.With(replicaHost)))
 	}
 	return protection
 }
 
 // asDegraded returns the protection with its state set to degraded for the given reason.
-func asDegraded(protection ft.PairProtection, why string) ft.PairProtection {
+func asDegraded(protection ft.PairProtection, why ft.Reason) ft.PairProtection {
 	protection.State = ft.ProtectionDegraded
-	protection.Reason = why
+	protection.SetReason(why)
 	protection.Since = time.Time{}
 	return protection
 }

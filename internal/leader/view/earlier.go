@@ -1,16 +1,16 @@
 package view
 
-import "ftagent/internal/ft"
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
+	"ftagent/internal/leader/reported"
+)
 
-// earlierLossText returns a clause for the status if the resync of a guest's replica on a host does not keep the earlier state,
-// and otherwise an empty string.
-func earlierLossText(host *ft.HostView, uuid string) string {
-	if host == nil {
-		return ""
-	}
-	replica := host.Guest(uuid)
+// whySyncing describes a replica that is being synced on a host, and says if that resync does not keep the earlier state.
+func (c *pairMaker) whySyncing(host ft.HostID, uuid string) ft.Reason {
+	replica := reported.OrDead(c.host(host), host).Guest(uuid)
 	if replica == nil || replica.Earlier == nil || replica.Earlier.IsKept() {
-		return ""
+		return reasons.ReplicaSyncingOn.With(host)
 	}
-	return ", and " + replica.Earlier.Loss.Text(host.Host)
+	return reasons.SyncingWithoutEarlierState.With(host, replica.Earlier.Loss.Text(host))
 }

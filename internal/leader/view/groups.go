@@ -2,12 +2,12 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 )
 
@@ -22,7 +22,7 @@ func groupsOf(hosts []ft.HostView, removed ledger.UnsetGroups) ([]ft.Group, []ft
 		for j := range hosts[i].Guests {
 			g := &hosts[i].Guests[j]
 			if g.GroupError != "" {
-				alarms = append(alarms, ft.Alarm{Code: ft.AlarmMetadata, Host: hosts[i].Host, Text: fmt.Sprintf("guest %s on %s: %s", g.Name, hosts[i].Host, g.GroupError)})
+				alarms = append(alarms, ft.Alarm{Code: ft.AlarmMetadata, Host: hosts[i].Host, Text: reasons.MetadataFaulty.With(g.Name, hosts[i].Host, g.GroupError).String()})
 			}
 			m := g.Group
 			if m == nil || removed.Voids(m) {

@@ -1,10 +1,8 @@
 package view
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/ft/reasons"
 )
 
 // addressAlarms returns an alarm for each call of an address hook that fails on a host.
@@ -14,7 +12,7 @@ func addressAlarms(host ft.HostID, failures []ft.AddressFailure) (alarms []ft.Al
 		if f.Action == ft.AddressUp {
 			alarm.Code = ft.AlarmAddress
 		}
-		alarm.Text = fmt.Sprintf("the address hook of %s fails on %s, where %s %s", f.Guest, host, f.Action, f.Error)
+		alarm.Text = reasons.AddressHookCallFails.With(f.Guest, host, f.Action, f.Error).String()
 		alarms = append(alarms, alarm)
 	}
 	return alarms
@@ -23,7 +21,8 @@ func addressAlarms(host ft.HostID, failures []ft.AddressFailure) (alarms []ft.Al
 // faultAlarms returns an alarm for each fault of a host.
 func faultAlarms(host *ft.HostView) (alarms []ft.Alarm) {
 	for _, fault := range host.Faults {
-		alarm := ft.Alarm{Code: fault.Code, Host: host.Host, Text: leader.JoinReasons(fault.Text, fault.Remedy)}
+		why := ft.JoinReasons("; ", ft.Verbatim(fault.Text), ft.Verbatim(fault.Remedy))
+		alarm := ft.Alarm{Code: fault.Code, Host: host.Host, Text: why.String()}
 		if guest := host.Guest(fault.Guest); guest != nil && guest.Pair != nil {
 			alarm.Pair = guest.Pair.Name
 		}

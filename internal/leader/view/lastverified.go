@@ -2,11 +2,10 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -35,17 +34,16 @@ func (c *pairMaker) recordVerification(view *ft.PairView, all []reported.Instanc
 			protection.Replicas[i].Verified = &last
 		}
 		if last.Differed() {
-			alarms = append(alarms, ft.Alarm{Code: ft.AlarmDiffered, Pair: c.name, Text: differedText(name, &last)})
+			alarms = append(alarms, ft.Alarm{Code: ft.AlarmDiffered, Pair: c.name, Text: describeDifference(name, &last).String()})
 		}
 	}
 	return alarms
 }
 
-// differedText is the text of the alarm about a verification that has found a difference.
-func differedText(guest string, v *ft.Verification) string {
-	found := fmt.Sprintf("%s and its replica on %s differed, and either may be wrong (%s)", guest, v.Replica, v.Result())
+// describeDifference describes a verification that has found a difference.
+func describeDifference(guest string, v *ft.Verification) ft.Reason {
 	if v.Unrepaired && !v.Running() {
-		return fmt.Sprintf("%s. If the guest's data are intact, run ftctl verify %s --overwrite", found, text.Shell(guest))
+		return reasons.ReplicaStillDiffers.With(guest, v.Replica, v.Result())
 	}
-	return fmt.Sprintf("%s. Check the guest's data and both hosts, then run ftctl verify %s", found, text.Shell(guest))
+	return reasons.ReplicaDiffered.With(guest, v.Replica, v.Result())
 }

@@ -1,11 +1,11 @@
 package view
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -17,7 +17,7 @@ func keptImagesAlarms(host ft.HostID, images []string) []ft.Alarm {
 	if len(images) == 0 {
 		return nil
 	}
-	message := fmt.Sprintf("%s has unused images, which may hold snapshots or other data: %s; delete them when you no longer need them", host, strings.Join(images, ", "))
+	message := reasons.UnusedImages.With(host, strings.Join(images, ", ")).String()
 	return []ft.Alarm{{Code: ft.AlarmKeptImage, Host: host, Text: message}}
 }
 

@@ -1,11 +1,10 @@
 package view
 
 import (
-	"fmt"
 	"slices"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -47,7 +46,7 @@ func findNamesakes(v *ft.View, pairs []ft.Pair) {
 			for _, p := range byName[g.Name] {
 				// The replica of a renamed guest keeps its place beside a namesake.
 				if g.UUID != p.Primary.UUID && !p.HasSecondaryOn(host.Host) && !YieldsName(v, g) {
-					p.Namesakes = append(p.Namesakes, ft.Namesake{Host: host.Host, Remedy: namesakeRemedy(v, reported.Instance{Host: host, Guest: g})})
+					p.Namesakes = append(p.Namesakes, ft.Namesake{Host: host.Host, Remedy: namesakeRemedy(v, reported.Instance{Host: host, Guest: g}).String()})
 				}
 			}
 		}
@@ -68,8 +67,8 @@ func NotesOnDeletedNamesakes(v *ft.View, guest ft.Guest) (notes []string) {
 	for _, deleted := range v.Deleted {
 		for _, s := range reported.ReplicasOf(v, deleted.UUID) {
 			if s.Guest.Name == guest.Name && deleted.UUID != guest.UUID && YieldsName(v, s.Guest) {
-				notes = append(notes, fmt.Sprintf("if it gets a replica on %s, the copy of the deleted %s there is renamed to %s",
-					s.Host.Host, guest.Name, ft.NameWhenDeleted(guest.Name, deleted.UUID)))
+				note := reasons.DeletedNamesakeRenamed.With(s.Host.Host, guest.Name, ft.NameWhenDeleted(guest.Name, deleted.UUID))
+				notes = append(notes, note.String())
 			}
 		}
 	}
@@ -77,15 +76,15 @@ func NotesOnDeletedNamesakes(v *ft.View, guest ft.Guest) (notes []string) {
 }
 
 // namesakeRemedy advises how to resolve the name clash with the given domain.
-func namesakeRemedy(v *ft.View, domain reported.Instance) string {
+func namesakeRemedy(v *ft.View, domain reported.Instance) ft.Reason {
 	switch {
 	case !domain.Guest.IsReplica():
 	case domain.Guest.Pair.State() == ft.FormerPrimary:
-		return fmt.Sprintf("rename the new guest, or add a host; otherwise, ftctl discard %s %s removes that old guest with all its data", text.Shell(domain.Guest.UUID), domain.Host.Host)
+		return reasons.NamesakeIsOldGuest.With(domain.Guest.UUID, domain.Host.Host)
 	case MissingPair(v, domain.Guest.UUID) != "":
-		return fmt.Sprintf("rename the new guest, or add a host; otherwise, ftctl unprotect %s removes the replicas of that deleted guest, its last copies", text.Shell(domain.Guest.UUID))
+		return reasons.NamesakeIsDeleted.With(domain.Guest.UUID)
 	}
-	return "give one of the two guests another name, or add a host"
+	return reasons.NamesakeExists.With()
 }
 
 // NameInCommands returns the name of a guest for a command line, or its UUID if another guest has that name, too.
@@ -97,8 +96,8 @@ func NameInCommands(v *ft.View, name, uuid string) string {
 func nameInCommands(hosts []ft.HostView, g *ft.Guest) string {
 	for s := range reported.AllDomains(&ft.View{Hosts: hosts}) {
 		if s.Guest.Name == g.Name && s.Guest.UUID != g.UUID {
-			return text.Shell(g.UUID)
+			return g.UUID
 		}
 	}
-	return text.Shell(g.Name)
+	return g.Name
 }

@@ -1,10 +1,10 @@
 package view
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -65,12 +65,12 @@ func (c *pairMaker) placeOff(p *ft.Pair, all []reported.Instance, own *reported.
 		if instance.Guest.ImageMissing && own.Guest.Unready == "" {
 			continue
 		}
-		m := member{ReplicaStatus: ft.ReplicaStatus{Host: r.Host, Generation: r.Generation, Reason: fmt.Sprintf("%s has not reported its replica", r.Host)}}
+		m := member{ReplicaStatus: ft.ReplicaStatus{Host: r.Host, Generation: r.Generation}}
+		m.SetReason(reasons.ReplicaUnreported.With(r.Host))
 		if instance.Guest.IsReplica() {
 			m.instance = &instance
-			m.Reason = c.whyCannotTakeOver(m, nil)
+			m.SetReason(c.whyCannotTakeOver(m, nil))
 		}
-		m.InSync = m.Reason == ""
 		set = append(set, m)
 	}
 	slices.SortStableFunc(set, func(a, b member) int { return leader.OneIf(b.InSync) - leader.OneIf(a.InSync) })

@@ -2,10 +2,10 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -35,7 +35,7 @@ func buildPairs(in Inputs, index *reported.Index) (pairs []ft.Pair, pairViews []
 	slices.Sort(names)
 	unseenReason := "" // why a secondary that is not seen may still exist
 	if reported.SomeUnreported(hosts) {
-		unseenReason = "its secondary is not on any host that has reported to this leader"
+		unseenReason = reasons.SecondaryOnNoReportingHost.With().String()
 	}
 	pairs, pairViews = slices.Grow(pairs, len(names)), slices.Grow(pairViews, len(names))
 	for _, name := range names {
@@ -54,7 +54,7 @@ func buildPairs(in Inputs, index *reported.Index) (pairs []ft.Pair, pairViews []
 			if len(p.Secondaries) == 0 {
 				p.Unseen = unseenReason
 				if reported.SecondaryMoveInProgress(in.Run, name) != nil {
-					p.Unseen = "its secondary is in transit between hosts" // for an instant, neither host has it
+					p.Unseen = reasons.SecondaryInTransit.With().String() // for an instant, neither host has it
 				}
 			}
 		}
@@ -63,7 +63,7 @@ func buildPairs(in Inputs, index *reported.Index) (pairs []ft.Pair, pairViews []
 			if p.SplitBrain {
 				code = ft.AlarmSplitBrain
 			}
-			alarms = append(alarms, ft.Alarm{Code: code, Pair: name, Text: fmt.Sprintf("%s is in conflict, because %s", name, p.Conflict)})
+			alarms = append(alarms, ft.Alarm{Code: code, Pair: name, Text: reasons.InConflict.With(name, p.Conflict).String()})
 		}
 		pairs = append(pairs, p)
 	}
@@ -76,24 +76,22 @@ func guestAlarms(hosts []ft.HostView) (alarms []ft.Alarm) {
 		host := hosts[i].Host
 		for j := range hosts[i].Guests {
 			g := &hosts[i].Guests[j]
-			problem := cmp.Or(g.PairError, g.PairNote)
+			problem := ft.Verbatim(cmp.Or(g.PairError, g.PairNote))
 			isNewer := g.Pair != nil && reported.IsOfNewerVersion(g.Pair)
 			if isNewer {
-				problem = fmt.Sprintf("it is protected as %s in a way that only a newer version supports, so this leader takes no action on it", g.Pair.Name)
+				problem = reasons.MetadataOfNewerVersion.With(g.Pair.Name)
 			}
-			if problem != "" {
-				alarms = append(alarms, ft.Alarm{Code: ft.AlarmMetadata, Host: host, Text: fmt.Sprintf("guest %s on %s: %s", g.Name, host, problem)})
+			if !problem.IsZero() {
+				alarms = append(alarms, ft.Alarm{Code: ft.AlarmMetadata, Host: host, Text: reasons.MetadataFaulty.With(g.Name, host, problem).String()})
 			}
 			if g.Pair == nil || isNewer {
 				continue
 			}
 			pairName := g.Pair.Name
 			if g.PromotionError != "" {
-				alarms = append(alarms, ft.Alarm{Code: ft.AlarmFailover, Host: host, Pair: pairName, Text: fmt.Sprintf("%s cannot be promoted on %s: %s", pairName, host, g.PromotionError)})
+				alarms = append(alarms, ft.Alarm{Code: ft.AlarmFailover, Host: host, Pair: pairName, Text: reasons.PromotionProgramUnusable.With(pairName, host, g.PromotionError).String()})
 			}
-			if alarm := diskAlarm(host, g); alarm.Text != "" {
-				alarms = append(alarms, alarm)
-			}
+			alarms = append(alarms, diskAlarms(host, g)...)
 		}
 	}
 	return alarms
@@ -104,7 +102,7 @@ func buildReplicatedPair(name string, all []reported.Instance, run *ft.Run) ft.P
 	p := ft.Pair{Name: name}
 	primaries := activeInstances(all, ft.RolePrimary, reported.PrimaryMoveInProgress(run, name))
 	secondaries := activeInstances(all, ft.RoleSecondary, reported.SecondaryMoveInProgress(run, name))
-	p.Conflict, p.SplitBrain = findConflict(primaries, secondaries)
+	recordConflict(&p, findConflict(primaries, secondaries))
 	for _, s := range slices.Concat(primaries, secondaries) {
 		p.Mechanism = s.Guest.Pair.Mechanism
 		p.Separation = max(p.Separation, s.Guest.Pair.Separation)
@@ -153,9 +151,14 @@ func activeInstances(all []reported.Instance, role ft.Role, migration *reported.
 	return out
 }
 
-// findConflict returns why the instances do not form one valid pair, or an empty string if they do. splitBrain is true if the
-// reason is that one guest runs on two hosts.
-func findConflict(primaries, secondaries []reported.Instance) (why string, splitBrain bool) {
+// recordConflict stores the result of findConflict in a pair.
+func recordConflict(p *ft.Pair, why ft.Reason) {
+	p.Conflict = why.String()
+	p.SplitBrain = why.Has(reasons.RunsOnTwoHosts) || why.Has(reasons.RunsInBothRoles)
+}
+
+// findConflict returns why the instances do not form one valid pair, or no reason if they do.
+func findConflict(primaries, secondaries []reported.Instance) ft.Reason {
 	for _, role := range []struct {
 		name      string
 		instances []reported.Instance
@@ -165,20 +168,20 @@ func findConflict(primaries, secondaries []reported.Instance) (why string, split
 		}
 		a, b := role.instances[0], role.instances[1]
 		if a.Guest.UUID == b.Guest.UUID {
-			return fmt.Sprintf("%s is running on both %s and %s; ftagent takes no action on it until an operator resolves this", a.Guest.Name, a.Host.Host, b.Host.Host), true
+			return reasons.RunsOnTwoHosts.With(a.Guest.Name, a.Host.Host, b.Host.Host)
 		}
-		return fmt.Sprintf("two guests claim to be its %s: %s on %s and %s on %s; correct one with ftctl pair set", role.name, a.Guest.Name, a.Host.Host, b.Guest.Name, b.Host.Host), false
+		return reasons.RoleClaimedTwice.With(role.name, a.Guest.Name, a.Host.Host, b.Guest.Name, b.Host.Host)
 	}
 	if len(primaries) > 0 && len(secondaries) > 0 {
 		a, b := primaries[0].Guest, secondaries[0].Guest
 		if a.Pair.Mechanism != b.Pair.Mechanism {
-			return fmt.Sprintf("its primary and secondary specify different mechanisms: %v on %s, %v on %s", a.Pair.Mechanism, primaries[0].Host.Host, b.Pair.Mechanism, secondaries[0].Host.Host), false
+			return reasons.MechanismsDiffer.With(a.Pair.Mechanism, primaries[0].Host.Host, b.Pair.Mechanism, secondaries[0].Host.Host)
 		}
 		if a.UUID == b.UUID && !a.Pair.Mechanism.IsMirroredOrCOLO() {
-			return fmt.Sprintf("%s is running on both %s and %s, as primary and as secondary", a.Name, primaries[0].Host.Host, secondaries[0].Host.Host), true
+			return reasons.RunsInBothRoles.With(a.Name, primaries[0].Host.Host, secondaries[0].Host.Host)
 		}
 	}
-	return "", false
+	return ft.Reason{}
 }
 
 // mayBeLost reports whether a protected guest must stay in the view although no host reports a copy of it. Otherwise a guest whose hosts

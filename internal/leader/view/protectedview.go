@@ -2,13 +2,12 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/planner"
@@ -40,7 +39,7 @@ func (c *pairMaker) build(all []reported.Instance) (ft.Pair, ft.PairView, []ft.A
 		view.UUID = all[len(all)-1].Guest.UUID
 	}
 	primaries, _ := c.primaries(all)
-	p.Conflict, p.SplitBrain = findConflict(primaries, nil)
+	recordConflict(&p, findConflict(primaries, nil))
 	var primary *reported.Instance
 	if len(primaries) > 0 {
 		primary = &primaries[0]
@@ -59,7 +58,7 @@ func (c *pairMaker) build(all []reported.Instance) (ft.Pair, ft.PairView, []ft.A
 	p.Lagging = planner.Lagging(&p, &view.Protection)
 	view.Protection.LibvirtSnapshots, view.Protection.SnapshotsElsewhere = libvirtSnapshotsOf(all, primary)
 	view.Protection.DiskFails = hasFailingDisk(*c.record.FailoverRecord, primary)
-	view.Protection.DefinitionChanges = reported.OfflineChangesText(c.record, all)
+	view.Protection.SetChanged(reported.OfflineChangesReason(c.record, all))
 	if p.Off != nil {
 		view.Protection.Generation = reported.Find(all, *p.Off).Generation()
 	}
@@ -179,26 +178,26 @@ func (c *pairMaker) place(p *ft.Pair, primary, secondary *reported.Instance) {
 			p.Secondaries = []ft.Instance{*unreported}
 		}
 	case secondary.Guest.UUID != primary.Guest.UUID:
-		p.Conflict = fmt.Sprintf("%s on %s and %s on %s are two guests, with different UUIDs. Use ftctl pair unset, then ftctl protect",
-			primary.Guest.Name, primary.Host.Host, secondary.Guest.Name, secondary.Host.Host)
+		p.Conflict = reasons.UUIDsDiffer.With(primary.Guest.Name, primary.Host.Host, secondary.Guest.Name, secondary.Host.Host).String()
 	}
 }
 
 // explainMissing sets the reason why no host reports a running primary, if the reason is known.
 func (c *pairMaker) explainMissing(view *ft.PairView, all []reported.Instance, secondary *reported.Instance) {
-	reason := &view.Protection.Reason
+	why := view.Protection.Why()
 	if s := c.guestNeedingMetadata(all); s != nil {
-		*reason, view.LostMetadata = lostMetadataReason(c.record, s), true
+		why, view.LostMetadata = lostMetadataReason(c.record, s), true
 	} else if host := c.shutOffHost(all); host != "" {
-		*reason = cmp.Or(c.record.LastKnown.Crashes.Text(host), fmt.Sprintf("its guest is shut off on %s", host))
+		why = ft.FirstReason(ft.Verbatim(c.record.LastKnown.Crashes.Text(host)), reasons.GuestShutOffOn.With(host))
 	} else if at := c.deletedOn(secondary); at != "" {
-		*reason, view.DeletedOn = fmt.Sprintf("its guest is no longer defined on %s", at), at
+		why, view.DeletedOn = reasons.GuestUndefined.With(at), at
 		if secondary.State(c.record).CanTakeOver() && !secondary.Metadata().Uncompared && !secondary.Guest.ImageMissing {
-			*reason += fmt.Sprintf("; ftctl failover %s --force starts it from its replica on %s", nameInCommands(c.hosts, secondary.Guest), secondary.Host.Host)
+			why = reasons.UndefinedButRecoverable.With(why, nameInCommands(c.hosts, secondary.Guest), secondary.Host.Host)
 		}
 	} else if len(all) > 0 && (c.runsWithoutMetadata(view.UUID, secondary) || c.runsUnrecorded(all[0])) {
-		*reason, view.LostMetadata = "its guest has lost ftagent's metadata; ftctl protect "+text.Shell(c.stoppedGuestName(all))+" rewrites it", true
+		why, view.LostMetadata = reasons.MetadataLost.With(c.stoppedGuestName(all)), true
 	}
+	view.Protection.SetReason(why)
 }
 
 // runsWithoutMetadata reports whether a guest runs without metadata, and either still has a secondary or is gone from its
@@ -359,9 +358,9 @@ func (c *pairMaker) unreportedSecondary(primary reported.Instance) *ft.Instance 
 func (c *pairMaker) reportedProtection(p ft.Pair, primary, secondary *reported.Instance) (out ft.PairProtection) {
 	switch {
 	case primary == nil:
-		out.Reason = phrase.Primary(p.Mechanism) + " was not found on any host"
+		out.SetReason(reasons.GuestNotFound.With(phrase.Primary(p.Mechanism)))
 		if lastKnown := c.record.LastKnown; lastKnown.Stopped.Intentional() && lastKnown.Host == c.record.Host {
-			out.Reason = fmt.Sprintf("its guest was %s on %s", lastKnown.Stopped, lastKnown.Host)
+			out.SetReason(reasons.GuestWasStopped.With(lastKnown.Stopped, lastKnown.Host))
 		}
 		if secondary != nil {
 			out.Generation = secondary.Generation()
@@ -369,9 +368,9 @@ func (c *pairMaker) reportedProtection(p ft.Pair, primary, secondary *reported.I
 		return out
 	case !primary.HostIsAlive():
 		out.Generation = primary.Generation()
-		out.Reason = fmt.Sprintf("%s, where %s runs, is %v", primary.Host.Host, phrase.Primary(p.Mechanism), primary.Host.State)
+		out.SetReason(reasons.GuestHostUnreachable.With(primary.Host.Host, phrase.Primary(p.Mechanism), primary.Host.State))
 		if primary.Host.Left {
-			out.Reason = fmt.Sprintf("the agent of %s, where %s runs, was stopped", primary.Host.Host, phrase.Primary(p.Mechanism))
+			out.SetReason(reasons.GuestHostAgentStopped.With(primary.Host.Host, phrase.Primary(p.Mechanism)))
 		}
 		return out
 	}
@@ -380,21 +379,21 @@ func (c *pairMaker) reportedProtection(p ft.Pair, primary, secondary *reported.I
 	observed.Successor = c.move != nil || secondary != nil
 	out.State = ft.ProtectionOf(*c.record.FailoverRecord, *primary.Guest.Pair, observed)
 	if health := primary.Guest.Health; health != nil && health.Protection != out.State { // the ledger or the metadata are newer than the reported health
-		out.Reason = cmp.Or(health.Reason, "its "+phrase.Secondary(p.Mechanism)+" is outdated")
+		out.SetReason(ft.FirstReason(ft.Verbatim(health.Reason), reasons.ReplicaOutdated.With(phrase.Secondary(p.Mechanism))))
 		if primary.Has(ft.DiskReplica) && health.Mode == "secondary" { // the reported reason is from when the instance was the replica
-			out.Reason = "it has just taken over"
+			out.SetReason(reasons.JustTookOver.With())
 		}
 	} else if health != nil {
-		out.Reason = health.Reason
+		out.SetReason(ft.Verbatim(health.Reason))
 		out.Since = c.inputs.Now.Add(-primary.Host.Age - health.For).Truncate(time.Second)
 	} else if primary.Guest.State == ft.GuestPaused {
-		out.Reason = fmt.Sprintf("it is paused on %s", primary.Host.Host)
+		out.SetReason(reasons.GuestPausedOn.With(primary.Host.Host))
 	}
 	if len(p.Secondaries) == 0 && (out.State == ft.ProtectionUnknown || out.State == ft.ProtectionProtected) {
 		out.State = ft.ProtectionUnprotected
 	}
-	if len(p.Secondaries) == 0 && out.Reason == "" && out.State == ft.ProtectionUnprotected {
-		out.Reason, out.Unexplained = "it has no "+phrase.Secondary(p.Mechanism), true
+	if len(p.Secondaries) == 0 && out.Why().IsZero() && out.State == ft.ProtectionUnprotected {
+		out.SetReason(reasons.NoReplica.With(phrase.Secondary(p.Mechanism)))
 	}
 	return out
 }
@@ -414,22 +413,24 @@ func (c *pairMaker) reportedSince(at time.Time, all []reported.Instance) []repor
 // outdated copy that a user has started raises an alarm even then, unless a move or a failover is under way.
 func (c *pairMaker) staleInstanceAlarms(all []reported.Instance, isUseful func(reported.Instance) bool, awaitsSecondary bool) []ft.Alarm {
 	var out []ft.Alarm
-	add := func(s reported.Instance, why string) {
-		what := phrase.ByKind(s.Guest.Pair.Mechanism, "a stale copy", fmt.Sprintf("an old %v of %s (generation %d)", s.Guest.Pair.Role, c.name, s.Generation()))
-		out = append(out, ft.Alarm{Code: ft.AlarmStaleCopy, Host: s.Host.Host, Pair: c.name, Text: fmt.Sprintf("%s on %s is %s: %s", s.Guest.Name, s.Host.Host, what, why)})
+	add := func(s reported.Instance, why ft.Reason) {
+		alarm := reasons.StaleCopyActive.With(s.Guest.Name, s.Host.Host, why)
+		if !s.Has(ft.DiskReplica) {
+			alarm = reasons.OldInstanceActive.With(s.Guest.Name, s.Host.Host, s.Guest.Pair.Role, c.name, s.Generation(), why)
+		}
+		out = append(out, ft.Alarm{Code: ft.AlarmStaleCopy, Host: s.Host.Host, Pair: c.name, Text: alarm.String()})
 	}
 	primaries, superseded := c.primaries(all)
 	for _, s := range superseded {
 		if len(primaries) > 0 || !s.Has(ft.DiskReplica) {
-			add(s, fmt.Sprintf("%s has taken over; its agent stops it", c.record.Host))
+			add(s, reasons.CopySuperseded.With(c.record.Host))
 			continue
 		}
 		if !c.record.Ownership.Lists(s.Host.Host) {
-			add(s, fmt.Sprintf("it stays paused while %[1]s has the guest. If you have moved it, undefine it on %[1]s", c.record.Host))
+			add(s, reasons.CopyUnlisted.With(c.record.Host))
 			continue
 		}
-		add(s, fmt.Sprintf("it stays paused until the guest runs on %s, which loses no data. To discard writes since it went stale, destroy it and run ftctl failover %s --outdated",
-			c.record.Host, text.Shell(s.Guest.Name)))
+		add(s, reasons.CopyPausedUntilGuestRuns.With(c.record.Host, s.Guest.Name))
 	}
 	if c.move != nil || c.record.FailoverInProgress() {
 		return out
@@ -438,10 +439,10 @@ func (c *pairMaker) staleInstanceAlarms(all []reported.Instance, isUseful func(r
 		switch {
 		case s.Guest.Pair.Role != ft.RoleSecondary || !s.Guest.State.Active():
 		case !s.Guest.IsReplica() && s.State(c.record).Outdated(): // it keeps the guest from starting, even if a resync could use its images
-			add(s, fmt.Sprintf("it was started from stale disks. Run virsh destroy %s on that host, so that the guest can start on %s", text.Shell(s.Guest.Name), c.record.Host))
+			add(s, reasons.CopyBlocksStart.With(s.Guest.Name, c.record.Host))
 		case isUseful(s):
 		case !awaitsSecondary && !c.record.ProtectionEnded():
-			add(s, "it protects nothing, and is waiting to be resynced or removed")
+			add(s, reasons.CopyProtectsNothing.With())
 		}
 	}
 	return out

@@ -1,11 +1,10 @@
 package view
 
 import (
-	"fmt"
 	"strings"
-	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -23,45 +22,43 @@ func (c *pairMaker) checkAgainstSecondary(protection ft.PairProtection, primary,
 	protection.Adapted = primary.Guest.Adapted
 	isSyncing := primary.Has(ft.DiskReplica) && primary.StoredState() == ft.Syncing
 	if isSyncing && metadata.Next != "" && primary.HostIsAlive() { // Next is the host of the replica that is being created
-		protection.State, protection.Reason = ft.ProtectionSeeding, fmt.Sprintf("its replica on %s is not in sync yet", metadata.Next)
-		protection.Reason += earlierLossText(c.host(metadata.Next), primary.Guest.UUID)
+		protection.State = ft.ProtectionSeeding
+		protection.SetReason(c.whySyncing(metadata.Next, primary.Guest.UUID))
 	}
 	switch {
 	case secondary != nil:
-		protection.Unready = secondary.WhyUnready()
+		protection.SetUnready(secondary.WhyUnready())
 		protection.WouldAdapt = secondary.Guest.Adapted
 		protection.LeftOut = secondary.Guest.LeftOut
 	case protection.State == ft.ProtectionProtected:
-		protection.Unready = c.lostReplicaText(*primary, metadata.Peer.Host)
+		protection.SetUnready(c.whyReplicaLost(*primary, metadata.Peer.Host))
 	}
-	if protection.Unready != "" && (protection.State == ft.ProtectionProtected || protection.State == ft.ProtectionMoving) {
-		protection.State = ft.ProtectionDegraded
-		protection.Reason = protection.Unready
-		protection.Since = time.Time{}
+	if !protection.WhyUnready.IsZero() && (protection.State == ft.ProtectionProtected || protection.State == ft.ProtectionMoving) {
+		protection = asDegraded(protection, protection.WhyUnready)
 	}
 	return withNewerEvidence(c.checkDisks(protection, primary, secondary), primary, secondary)
 }
 
-// lostReplicaText describes what has happened to the replica on which a mirrored guest still relies, if the replica's host reports
-// it as gone, outdated or stopped. Otherwise it returns an empty string. The result affects only the status: the pair keeps its
+// whyReplicaLost describes what has happened to the replica on which a mirrored guest still relies, if the replica's host reports
+// it as gone, outdated or stopped. Otherwise it returns no reason. The result affects only the status: the pair keeps its
 // secondary until the guest has dropped it.
-func (c *pairMaker) lostReplicaText(primary reported.Instance, host ft.HostID) string {
+func (c *pairMaker) whyReplicaLost(primary reported.Instance, host ft.HostID) ft.Reason {
 	hv, health := c.host(host), primary.Guest.Health
 	if !primary.Has(ft.DiskReplica) || !reported.IsReporting(hv) || c.record.FailoverInProgress() {
-		return ""
+		return ft.Reason{}
 	}
 	if health != nil && hv.Age > primary.Host.Age+health.For {
-		return "" // the report may be older than the replica
+		return ft.Reason{} // the report may be older than the replica
 	}
 	switch g := hv.Guest(primary.Guest.UUID); {
 	case g == nil || g.Pair == nil:
-		return fmt.Sprintf("its replica on %s is gone", host)
+		return reasons.ReplicaGone.With(host)
 	case g.Pair.State().Outdated(), primary.ListsAsCurrent(reported.Instance{Host: hv, Guest: g}) && g.IsReplica() && reported.Instance{Host: hv, Guest: g}.StaleIn(c.record.Ownership):
-		return fmt.Sprintf("its replica on %s is outdated", host)
+		return reasons.ReplicaOutdatedOn.With(host)
 	case !g.State.Active():
-		return fmt.Sprintf("its replica on %s has stopped", host)
+		return reasons.ReplicaStopped.With(host)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // noLinkAlarms returns an alarm if a primary runs on a bridge or interface that has no link. Publish adds the advice.
@@ -69,6 +66,6 @@ func (c *pairMaker) noLinkAlarms(primary *reported.Instance) []ft.Alarm {
 	if primary == nil || primary.Host.State != ft.StateAlive || len(primary.Guest.NoLink) == 0 {
 		return nil
 	}
-	message := fmt.Sprintf("no client can reach %s on %s, which has no link on %s", primary.Guest.Name, primary.Host.Host, strings.Join(primary.Guest.NoLink, ", "))
+	message := reasons.GuestWithoutLink.With(primary.Guest.Name, primary.Host.Host, strings.Join(primary.Guest.NoLink, ", ")).String()
 	return []ft.Alarm{{Code: ft.AlarmLink, Host: primary.Host.Host, Pair: c.name, Text: message}}
 }

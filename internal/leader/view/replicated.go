@@ -1,11 +1,10 @@
 package view
 
 import (
-	"fmt"
 	"slices"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -32,21 +31,18 @@ func withoutOldPrimaries(name string, all []reported.Instance, record ft.Failove
 		if s.Host.State != ft.StateAlive {
 			continue
 		}
-		stateText := "is shut off"
-		if s.Guest.State.Active() {
-			stateText = "is still running. Stop it, because writes that it accepts are lost"
-		}
 		var successor ft.Instance
 		if i >= 0 {
 			successor = *reported.InstanceOf(all[i])
 		} else {
 			successor = ft.Instance{Host: record.Failover.To, Domain: record.Failover.Domain}
 		}
-		alarms = append(alarms, ft.Alarm{
-			Code: ft.AlarmStaleCopy, Host: s.Host.Host, Pair: name,
-			Text: fmt.Sprintf("%s on %s is the old primary of %s, and %s. Make it a standby for %s, then run ftctl pair set %s --primary %s --secondary %s",
-				s.Guest.Name, s.Host.Host, name, stateText, successor.Host, name, text.Shell(string(successor.Host)+"/"+successor.Domain), text.Shell(string(s.Host.Host)+"/"+s.Guest.Name)),
-		})
+		advice := reasons.MakeItStandby.With(successor.Host, name, string(successor.Host)+"/"+successor.Domain, string(s.Host.Host)+"/"+s.Guest.Name)
+		why := reasons.OldPrimaryOff.With(s.Guest.Name, s.Host.Host, name, advice)
+		if s.Guest.State.Active() {
+			why = reasons.OldPrimaryRunning.With(s.Guest.Name, s.Host.Host, name, advice)
+		}
+		alarms = append(alarms, ft.Alarm{Code: ft.AlarmStaleCopy, Host: s.Host.Host, Pair: name, Text: why.String()})
 	}
 	return current, alarms
 }

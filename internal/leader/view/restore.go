@@ -1,11 +1,10 @@
 package view
 
 import (
-	"fmt"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -21,12 +20,12 @@ func guestNeedingMetadata(now time.Time, hosts []ft.HostView, record *reported.R
 }
 
 // lostMetadataReason explains the status of a protected guest that has no metadata.
-func lostMetadataReason(record *reported.Record, s *reported.Instance) string {
+func lostMetadataReason(record *reported.Record, s *reported.Instance) ft.Reason {
 	if record.Diskless {
-		return fmt.Sprintf("it has lost ftagent's metadata, and its images have been stale since a disk failed. Stop it on %[1]s, and run ftctl failover %[2]s --force", s.Host.Host, text.Shell(s.Guest.Name))
+		return reasons.MetadataLostAfterDiskFailure.With(s.Host.Host, s.Guest.Name)
 	}
 	if s.Guest.PairError != "" {
-		return fmt.Sprintf("ftagent's metadata in its guest on %s is malformed", s.Host.Host)
+		return reasons.MetadataMalformed.With(s.Host.Host)
 	}
-	return fmt.Sprintf("its guest on %s has lost ftagent's metadata; the leader is rewriting it", s.Host.Host)
+	return reasons.MetadataBeingRewritten.With(s.Host.Host)
 }

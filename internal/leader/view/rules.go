@@ -2,11 +2,11 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 )
 
 // rulesOf returns the placement rules for the snapshot, with their members reduced to existing pairs. Other names cause alarms
@@ -28,7 +28,7 @@ func rulesOf(rules []ft.Rule, pairs []ft.Pair) ([]ft.Rule, []ft.Alarm) {
 		}
 		members = withMatchingPairs(members, r.Members, pairs)
 		if len(missing) > 0 {
-			alarms = append(alarms, ft.Alarm{Code: ft.AlarmRule, Text: fmt.Sprintf("rule %s names guests that are not protected now: %s", r.Name, strings.Join(missing, ", "))})
+			alarms = append(alarms, ft.Alarm{Code: ft.AlarmRule, Text: reasons.RuleNamesUnprotected.With(r.Name, strings.Join(missing, ", ")).String()})
 		}
 		r.Members = members
 		if len(members) > 0 {

@@ -2,11 +2,11 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -73,8 +73,7 @@ func (c *pairMaker) members(all []reported.Instance, primary *reported.Instance)
 		}
 	}
 	for i := range set {
-		set[i].Reason = c.whyCannotTakeOver(set[i], primary)
-		set[i].InSync = set[i].Reason == ""
+		set[i].SetReason(c.whyCannotTakeOver(set[i], primary))
 	}
 	rank := func(m member) int {
 		return 4*leader.OneIf(!m.InSync) + 2*leader.OneIf(m.isJoining) + leader.OneIf(m.instance == nil || !m.instance.HostIsAlive())
@@ -100,27 +99,27 @@ func (c *pairMaker) isCreatingReplicaOn(primary *reported.Instance, host ft.Host
 	return primary.Metadata().Next == host || c.move != nil && c.move.Move.Destination() == host
 }
 
-// whyCannotTakeOver returns why a member could not take over with every acknowledged write, or an empty string.
-func (c *pairMaker) whyCannotTakeOver(m member, primary *reported.Instance) string {
+// whyCannotTakeOver returns why a member could not take over with every acknowledged write, or no reason.
+func (c *pairMaker) whyCannotTakeOver(m member, primary *reported.Instance) ft.Reason {
 	switch hv := c.host(m.Host); {
 	case hv.State != ft.StateAlive:
-		return fmt.Sprintf("the host of its replica, %s, is %v", m.Host, hv.State)
+		return reasons.ReplicaHostUnreachable.With(m.Host, hv.State)
 	case c.record.Outdated(m.Generation):
-		return fmt.Sprintf("its replica on %s is outdated", m.Host)
+		return reasons.ReplicaOutdatedOn.With(m.Host)
 	case m.instance == nil:
-		return cmp.Or(c.lostReplicaText(*primary, m.Host), fmt.Sprintf("%s has not reported its replica", m.Host))
+		return ft.FirstReason(c.whyReplicaLost(*primary, m.Host), reasons.ReplicaUnreported.With(m.Host))
 	case primary == nil && hv.Detail == "" && isStartingProcess(*m.instance, c.record): // the guest is off, so the replica misses no write meanwhile
 		return m.instance.WhyUnready()
 	case !m.instance.State(c.record).CanTakeOver():
-		return fmt.Sprintf("its replica on %s is not in sync yet", m.Host)
+		return reasons.ReplicaSyncingOn.With(m.Host)
 	case m.uncompared(primary):
-		return ft.BeingCompared(m.Host)
+		return reasons.BeingCompared.With(m.Host)
 	case hv.Detail != "":
-		return fmt.Sprintf("%s could not start the guest, because %s", m.Host, hv.Detail)
+		return reasons.ReplicaHostUnready.With(m.Host, hv.Detail)
 	case primary == nil || !primary.HostIsAlive():
 		return m.instance.WhyUnready()
 	}
-	return c.checkAgainstSecondary(ft.PairProtection{State: ft.ProtectionProtected}, primary, m.instance).Reason
+	return c.checkAgainstSecondary(ft.PairProtection{State: ft.ProtectionProtected}, primary, m.instance).Why()
 }
 
 // isStartingProcess reports whether a replica is in sync and compared, and has a process so new that its host has not queried it yet.
@@ -160,7 +159,7 @@ func (c *pairMaker) withMembers(protection ft.PairProtection, set []member, prim
 	standalone := protection.State == ft.ProtectionUnprotected
 	for _, m := range set {
 		if standalone && m.InSync {
-			m.InSync, m.Reason = false, fmt.Sprintf("it is running without its replica on %s", m.Host)
+			m.SetReason(reasons.RunningWithoutReplica.With(m.Host))
 		}
 		protection.Replicas = append(protection.Replicas, m.ReplicaStatus)
 	}
@@ -168,10 +167,10 @@ func (c *pairMaker) withMembers(protection ft.PairProtection, set []member, prim
 	switch {
 	case len(set) == 0 || set[0].InSync || !claimsProtection:
 	case c.reportLags(set[0], primary):
-		protection.Replicas[0].InSync, protection.Replicas[0].Reason = true, ""
+		protection.Replicas[0].SetReason(ft.Reason{})
 	default:
-		protection = asDegraded(protection, set[0].Reason)
-		protection.Unready = protection.Reason
+		protection = asDegraded(protection, set[0].Why)
+		protection.SetUnready(protection.Why())
 	}
 	return protection
 }
@@ -185,7 +184,7 @@ func (c *pairMaker) reportLags(m member, primary *reported.Instance) bool {
 		return false
 	case c.record.Outdated(m.Generation): // a move outdates the old replica a moment before the guest's metadata list the new one
 		return c.move != nil && c.move.Move.From == m.Host && reported.IsReporting(c.host(c.move.Move.Destination()))
-	case c.lostReplicaText(*primary, m.Host) != "":
+	case !c.whyReplicaLost(*primary, m.Host).IsZero():
 		return false
 	default:
 		// the member's host reported too soon after the guest's last change of protection to know of it

@@ -2,6 +2,7 @@ package view
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -13,8 +14,8 @@ func recordUncompared(view *ft.PairView, primary, secondary *reported.Instance) 
 	if protection, metadata := &view.Protection, primary.Metadata(); metadata.Uncompared || secondary != nil && secondary.Metadata().Uncompared {
 		protection.Uncompared = true
 		protection.State = ft.ProtectionSeeding
-		if protection.Reason == "" {
-			protection.Reason = ft.BeingCompared(metadata.Peer.Host)
+		if protection.Why().IsZero() {
+			protection.SetReason(reasons.BeingCompared.With(metadata.Peer.Host))
 		}
 	}
 }

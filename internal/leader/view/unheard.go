@@ -1,11 +1,11 @@
 package view
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -18,47 +18,47 @@ func (in Inputs) unheardFor(r Received) time.Duration {
 	return 0
 }
 
-// whyStepDown returns why this leader should step down, or an empty string. It should if at least two other voters are up and none
+// whyStepDown returns why this leader should step down, or no reason. It should if at least two other voters are up and none
 // of them gets a report through. A single such voter proves nothing, because the fault may be on its side.
-func (in Inputs) whyStepDown(hosts []ft.HostView, reports map[ft.HostID]Received) string {
+func (in Inputs) whyStepDown(hosts []ft.HostView, reports map[ft.HostID]Received) ft.Reason {
 	timeout, lateVoters := in.MaxAge/leader.MissedReports+leader.ReportTimeout, 0
 	for i := range hosts {
 		switch h := &hosts[i]; {
 		case h.Host == in.Leadership.Leader, !slices.Contains(in.Voters, h.Host):
 		case h.State == ft.StateDead, h.Left:
 		case in.unheardFor(reports[h.Host]) < timeout:
-			return ""
+			return ft.Reason{}
 		default:
 			lateVoters++
 		}
 	}
 	if lateVoters < 2 {
-		return ""
+		return ft.Reason{}
 	}
-	return fmt.Sprintf("no report from another voter has arrived for %v; check its network", timeout)
+	return reasons.VotersUnheard.With(timeout)
 }
 
 // withNewerEvidence downgrades the protection that the primary's host has reported if that report is too old, or if newer information
 // contradicts it.
 func withNewerEvidence(protection ft.PairProtection, primary, secondary *reported.Instance) ft.PairProtection {
 	state := ft.ProtectionDegraded
-	why := ""
+	var why ft.Reason
 	primaryHost := primary.Host
 	switch {
 	case protection.State != ft.ProtectionProtected && protection.State != ft.ProtectionMoving:
 	case primaryHost.Held && primary.Metadata().ReplicaRequired:
-		why = fmt.Sprintf("%s is holding writes while it waits for a replica, and its report has not reached the leader", primaryHost.Host)
+		why = reasons.WritesHeldUnreported.With(primaryHost.Host)
 	case !primaryHost.Fresh:
-		state, why = ft.ProtectionUnknown, fmt.Sprintf("the last report of %s, where it runs, is %v old", primaryHost.Host, primaryHost.Age.Round(time.Second))
+		state, why = ft.ProtectionUnknown, reasons.GuestHostReportOld.With(primaryHost.Host, primaryHost.Age.Round(time.Second))
 	case secondary == nil || !secondary.HostIsAlive():
 	case !secondary.Host.Fresh:
-		why = fmt.Sprintf("the last report of %s, which would take over, is %v old", secondary.Host.Host, secondary.Host.Age.Round(time.Second))
+		why = reasons.ReplicaHostReportOld.With(secondary.Host.Host, secondary.Host.Age.Round(time.Second))
 	case secondary.Host.Age < primaryHost.Age && missesPrimary(*secondary):
-		why = fmt.Sprintf("its replica on %s has had no contact with it for %v", secondary.Host.Host, secondary.DisconnectedFor().Round(time.Second))
+		why = reasons.ReplicaLostContact.With(secondary.Host.Host, secondary.DisconnectedFor().Round(time.Second))
 	}
-	if why != "" {
+	if !why.IsZero() {
 		protection.State = state
-		protection.Reason = why
+		protection.SetReason(why)
 		protection.Since = time.Time{}
 	}
 	return protection

@@ -32,7 +32,7 @@ func TestALeaderThatCannotBeAsked(t *testing.T) {
 				in.Reports = append(in.Reports, Received{At: now.Add(-age), Report: ft.Report{Availability: ft.Availability{Host: h}}})
 			}
 		}
-		if got := Build(in).StepDownReason; (got != "") != tt.want {
+		if got := Build(in).StepDownReason.String(); (got != "") != tt.want {
 			t.Errorf("%s: got %q, want it to give way: %v", tt.name, got, tt.want)
 		}
 	}

@@ -3,6 +3,7 @@ package view
 import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -19,9 +20,9 @@ func hasChangesLeftBehind(s reported.Instance, l *ledger.Ledger) bool {
 // namesake, because plans avoid the hosts of those.
 func spareUniqueCopies(p *ft.Pair, all []ft.UniqueCopy) {
 	for _, unique := range all {
-		if unique.Obstacle != "" {
-			why := "has an old copy that may hold unique writes, and " + unique.Obstacle
-			p.Namesakes = append(p.Namesakes, ft.Namesake{Host: unique.Host, Why: why, Remedy: reported.RemedyFor(unique)})
+		if !unique.Obstacle.IsZero() {
+			why := reasons.HostHasUniqueCopy.With(unique.Obstacle).String()
+			p.Namesakes = append(p.Namesakes, ft.Namesake{Host: unique.Host, Why: why, Remedy: reported.RemedyFor(unique).String()})
 		}
 		reported.RemoveFormers(p, func(host ft.HostID) bool { return host == unique.Host })
 	}

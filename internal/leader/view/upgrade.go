@@ -1,9 +1,8 @@
 package view
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -23,6 +22,6 @@ func (c *pairMaker) recordRelay(p *ft.Pair, view *ft.PairView, primary *reported
 	protection.RequireWatchdog = metadata.RequireWatchdog
 	view.OnSharedStorage = reported.OnSharedStorage(primary.Guest)
 	if primary.Host.Unsupported {
-		p.Waits = fmt.Sprintf("it is waiting until ftagent is upgraded on %s", host)
+		p.Waits = reasons.AwaitsHostUpgrade.With(host).String()
 	}
 }

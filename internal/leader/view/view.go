@@ -2,7 +2,6 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/allowedhosts"
@@ -173,10 +173,12 @@ func (in Inputs) viewOfHosts() (v ft.View, reports map[ft.HostID]Received, overd
 // hostAlarms returns the alarms about one host, and whether its report is overdue, so that plans must wait for it.
 func (in Inputs) hostAlarms(h ft.Host, hv ft.HostView, r Received) (alarms []ft.Alarm, overdue bool) {
 	alarms = keptImagesAlarms(h.Name, r.Report.KeptImages)
-	add := func(code, text string) { alarms = append(alarms, ft.Alarm{Code: code, Host: h.Name, Text: text}) }
+	add := func(code string, why ft.Reason) {
+		alarms = append(alarms, ft.Alarm{Code: code, Host: h.Name, Text: why.String()})
+	}
 	if hv.State != ft.StateAlive {
 		if !hv.Known {
-			add(ft.AlarmSilent, fmt.Sprintf("%s is %v and has never reported its guests to this leader, so it may have guests or replicas that are not listed", h.Name, h.State))
+			add(ft.AlarmSilent, reasons.HostNeverReported.With(h.Name, h.State))
 		}
 		return alarms, false
 	}
@@ -186,14 +188,14 @@ func (in Inputs) hostAlarms(h ft.Host, hv ft.HostView, r Received) (alarms []ft.
 	// it.
 	libvirtIsDown := hv.Detail != "" && hv.Age <= in.MaxAge && !r.At.IsZero()
 	if !hv.Fresh && !libvirtIsDown {
-		alarms = append(alarms, silentAlarm(hv))
+		add(ft.AlarmSilent, whySilent(hv))
 		hasAnnounced := hv.Held || hv.Stranded != ""
 		overdue = !hasAnnounced || in.unheardFor(r) <= in.MaxAge // plans do not wait for a host that has announced that it cannot reach a leader
 	}
 	if libvirtIsDown && !hv.Known {
-		add(ft.AlarmHypervisor, fmt.Sprintf("on %s, %s; its guests are unknown, and nothing is moved to or from it", h.Name, hv.Detail))
+		add(ft.AlarmHypervisor, reasons.HypervisorNeverAnswered.With(h.Name, hv.Detail))
 	} else if hv.Detail != "" {
-		add(ft.AlarmHypervisor, fmt.Sprintf("on %s, %s", h.Name, hv.Detail))
+		add(ft.AlarmHypervisor, reasons.HypervisorFails.With(h.Name, hv.Detail))
 	}
 	return alarms, overdue
 }
@@ -206,28 +208,24 @@ func missingLabelAlarms(hosts []ft.Host, policy ft.Policy) []ft.Alarm {
 		labels[i] = hosts[i].Labels
 	}
 	var out []ft.Alarm
+	add := func(host ft.HostID, why ft.Reason) {
+		out = append(out, ft.Alarm{Code: ft.AlarmUnlabelled, Host: host, Text: why.String()})
+	}
 	for i, missingLevel := range ft.MissingLabels(labels, level) {
 		h := &hosts[i]
 		switch {
 		case missingLevel == ft.LevelUnset:
 			continue
 		case h.Domain(level) == "":
-			out = append(out, ft.Alarm{
-				Code: ft.AlarmUnlabelled, Host: h.Name,
-				Text: fmt.Sprintf("%s has no label of level %v or above, so it is never a destination. Set host.labels in its ftagent.toml", h.Name, level),
-			})
+			add(h.Name, reasons.NoDomainLabel.With(h.Name, level))
 		default:
-			out = append(out, ft.Alarm{
-				Code: ft.AlarmUnlabelled, Host: h.Name,
-				Text: fmt.Sprintf("%s has no %v label, so it may be in the same %v as other hosts. Set host.labels.%v in its ftagent.toml", h.Name, missingLevel, level, missingLevel),
-			})
+			add(h.Name, reasons.NoLevelLabel.With(h.Name, missingLevel, level))
 		}
 	}
 	for i := range hosts {
 		for _, key := range policy.Keys {
 			if len(hosts[i].Labels.More.Values(key)) == 0 {
-				out = append(out, ft.Alarm{Code: ft.AlarmUnlabelled, Host: hosts[i].Name, Text: fmt.Sprintf(
-					"%s has no %s label, so it is never a destination, and the placement of its guests is unknown. Set host.labels.%s in its ftagent.toml", hosts[i].Name, key, key)})
+				add(hosts[i].Name, reasons.NoCustomLabel.With(hosts[i].Name, key))
 			}
 		}
 	}
@@ -250,7 +248,7 @@ func withUnreportedPairs(in Inputs, pairs []ft.Pair, hosts []ft.HostView) []ft.P
 		if x.Primary == "" && in.ledger().HasEnded(x.Pair) { // the ledger stores the primary's host only for replicated pairs
 			continue
 		}
-		p := ft.Pair{Name: x.Pair, Unseen: "it is not on any host that has reported to this leader"}
+		p := ft.Pair{Name: x.Pair, Unseen: reasons.GuestOnNoReportingHost.With().String()}
 		if i, ok := ft.FailoverRecordIndex(in.Records, x.Pair); ok && !in.Records[i].Replicated {
 			p.Mechanism = cmp.Or(in.Records[i].LastKnown.Settings.Mechanism, ft.MechanismCOLO) // without a last known state, assume the older mechanism
 		}
@@ -342,28 +340,29 @@ func seenSince(f ft.FencedHost, hv ft.HostView, gossiped ft.Availability) bool {
 	return hv.ReportVersion.Newer(f.Seen) || gossiped.ReportVersion.Epoch > f.Seen.Epoch
 }
 
-func silentAlarm(hv ft.HostView) ft.Alarm {
-	text := fmt.Sprintf("%s is alive but has not reported its guests to the leader", hv.Host)
+// whySilent describes a host that is alive, but has sent no recent report.
+func whySilent(hv ft.HostView) ft.Reason {
+	why := reasons.AliveButUnreported.With(hv.Host)
 	if hv.Known {
-		text = fmt.Sprintf("%s is alive but its last report is %v old", hv.Host, hv.Age.Round(time.Second))
+		why = reasons.AliveButReportOld.With(hv.Host, hv.Age.Round(time.Second))
 	}
 	if hv.Held {
-		text += ", and a guest's writes are blocked on it. Check its network with ftctl doctor"
+		return reasons.SilentWithBlockedWrites.With(why)
 	}
-	return ft.Alarm{Code: ft.AlarmSilent, Host: hv.Host, Text: text}
+	return why
 }
 
-// whyUnsettled returns why the view is too uncertain for planning, or an empty string if it is settled.
-func whyUnsettled(in Inputs, overdueHosts []string) string {
+// whyUnsettled returns why the view is too uncertain for planning, or no reason if it is settled.
+func whyUnsettled(in Inputs, overdueHosts []string) ft.Reason {
 	switch {
 	case !in.Majority:
-		return "the leader has no majority"
+		return reasons.LeaderWithoutMajority.With()
 	case len(overdueHosts) > 0:
-		return "no fresh report from " + strings.Join(overdueHosts, ", ")
+		return reasons.ReportsOverdue.With(strings.Join(overdueHosts, ", "))
 	case in.Now.Sub(in.MembersSince) < in.Settle:
-		return fmt.Sprintf("hosts joined or left less than %v ago", in.Settle)
+		return reasons.MembersChanged.With(in.Settle)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // hasRecentShutdown returns the value of ft.HostView.RecentShutdown. A host that has left the cluster without a report to this

@@ -41,7 +41,7 @@ func hasClusterChanged(before, now *Moment) bool {
 	isSameHost := func(a, b ft.Host) bool { return a.State == b.State && a.Cordoned == b.Cordoned }
 	old, current := &before.State, &now.State
 	switch {
-	case before.Hosts.Unsettled != now.Hosts.Unsettled, old.HoldReason != current.HoldReason:
+	case before.Hosts.Unsettled.String() != now.Hosts.Unsettled.String(), old.HoldReason.String() != current.HoldReason.String():
 		return true
 	case !slices.EqualFunc(before.Hosts.Hosts, now.Hosts.Hosts, isSameState):
 		return true

@@ -48,7 +48,7 @@ func (s Set) Choose(now time.Time, all []Candidate) []ft.HostID {
 			continue
 		}
 		domains[c.Domain] = true
-		if !slices.Contains(s.Want, c.Host) && !wire.IsUnsupported(hostLedger) && s.Cannot[c.Host] == "" {
+		if !slices.Contains(s.Want, c.Host) && !wire.IsUnsupported(hostLedger) && s.Cannot[c.Host].IsZero() {
 			eligible = append(eligible, c)
 		}
 	}

@@ -47,7 +47,7 @@ func TestChoose(t *testing.T) {
 				part := strings.Split(text, ":")
 				c := Candidate{Host: ft.HostID(part[0]), Domain: ft.Domain(part[1])}
 				if len(part) > 3 {
-					s.Cannot = map[ft.HostID]string{c.Host: part[3]}
+					s.Cannot = map[ft.HostID]ft.Reason{c.Host: ft.Verbatim(part[3])}
 				}
 				if len(part) > 2 && part[2] != "" {
 					var gone int

@@ -1,10 +1,10 @@
 package voters
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -25,7 +25,7 @@ type Set struct {
 	Hosts map[ft.HostID]ft.LedgerOf
 	Index uint64 // index of the leader's ledger
 	// Cannot gives the reason for each host that cannot become a Raft server now.
-	Cannot map[ft.HostID]string
+	Cannot map[ft.HostID]ft.Reason
 }
 
 // Change is the next change to the Raft configuration. The zero value means that nothing needs to change. If Wait is set,
@@ -36,7 +36,7 @@ type Change struct {
 	Demote   string    // this server keeps the ledger, but does not vote while its host is shut down
 	Remove   string    // this server is removed
 	HandOver bool      // this leader's own server must go, so another host must lead first
-	Wait     string
+	Wait     ft.Reason
 }
 
 // Next returns the next change towards the wanted voters. It adds new hosts before it removes others. It makes a change only if
@@ -45,7 +45,7 @@ func (s Set) Next() Change {
 	if change, ok := s.changeForShutdown(); ok {
 		return change
 	}
-	waitReason := ""
+	var waitReason ft.Reason
 	for _, h := range s.Want {
 		hostLedger, alive := s.Hosts[h]
 		servers := s.serversOf(h)
@@ -53,21 +53,21 @@ func (s Set) Next() Change {
 		switch {
 		case !alive:
 			if !slices.ContainsFunc(servers, func(server ft.RaftServer) bool { return server.Votes }) {
-				waitReason = fmt.Sprintf("%s is not responding", h)
+				waitReason = reasons.VoterNotResponding.With(h)
 			}
 		case wire.IsUnsupported(hostLedger):
 			if len(servers) == 0 {
-				waitReason = wire.Unsupported(h).Text
+				waitReason = ft.ReasonOf(wire.Unsupported(h))
 			}
-		case at < 0 && s.Cannot[h] != "": // other hosts may still get their votes
-			waitReason = fmt.Sprintf("%s cannot vote yet: %s", h, s.Cannot[h])
+		case at < 0 && !s.Cannot[h].IsZero(): // other hosts may still get their votes
+			waitReason = reasons.CannotVoteYet.With(h, s.Cannot[h])
 		case at < 0:
 			return Change{Invite: h}
 		case servers[at].Votes, hostLedger.Leaving:
 		case hostLedger.Index+maxLearnerLag < s.Index:
-			waitReason = fmt.Sprintf("%s is receiving the cluster state", h)
+			waitReason = reasons.VoterCatchingUp.With(h)
 		case !s.keepsMajority(servers[at].ID, 1):
-			waitReason = fmt.Sprintf("if %s voted, too few of the voters would be alive", h)
+			waitReason = reasons.VoteWouldCostMajority.With(h)
 		default:
 			return Change{Vote: servers[at].ID}
 		}
@@ -80,12 +80,12 @@ func (s Set) Next() Change {
 			mustRemoveSelf = true
 		case server.Votes && s.isAvailable(server) && s.voterCount() <= len(s.Want): // the server stays until its successor votes
 		case server.Votes && !s.keepsMajority(server.ID, -1):
-			waitReason = fmt.Sprintf("without %s, too few of the voters would be alive", server.Host)
+			waitReason = reasons.RemovalWouldCostMajority.With(server.Host)
 		default:
 			return Change{Remove: server.ID}
 		}
 	}
-	if mustRemoveSelf && waitReason == "" {
+	if mustRemoveSelf && waitReason.IsZero() {
 		return Change{HandOver: true}
 	}
 	return Change{Wait: waitReason}

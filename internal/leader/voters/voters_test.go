@@ -64,8 +64,8 @@ func (w *voterWorld) run() string {
 				}
 			}
 		default:
-			if step.Wait != "" {
-				w.story = append(w.story, "waits: "+step.Wait)
+			if !step.Wait.IsZero() {
+				w.story = append(w.story, "waits: "+step.Wait.String())
 			}
 			return strings.Join(w.story, ", ")
 		}
@@ -108,7 +108,7 @@ func TestVoterSet(t *testing.T) {
 		{"a full disk delays nobody else", func(w *voterWorld) {
 			w.Want = []ft.HostID{"a", "d", "e"}
 			w.alive("d", "e")
-			w.Cannot = map[ft.HostID]string{"d": "its disk is full"}
+			w.Cannot = map[ft.HostID]ft.Reason{"d": ft.Verbatim("its disk is full")}
 		}, "+e, votes e, -b, waits: d cannot vote yet: its disk is full"},
 		{"an older agent is not a voter", func(w *voterWorld) {
 			w.Want = []ft.HostID{"a", "b", "c", "d"}
