@@ -22,7 +22,7 @@ import (
 
 // Record records in the ledger which pairs and groups have changed their compliance status.
 func Record(r *round.Round) {
-	if r.View.Unsettled != "" || r.Now.Sub(r.State.Observed) < leader.ComplianceInterval && !r.State.Observed.IsZero() {
+	if !r.View.Unsettled.IsZero() || r.Now.Sub(r.State.Observed) < leader.ComplianceInterval && !r.State.Observed.IsZero() {
 		return
 	}
 	r.State.Observed = r.Now

@@ -2,12 +2,12 @@ package failback
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/plans"
 	"ftagent/internal/leader/reported"
@@ -29,7 +29,7 @@ const (
 // failbackResult is what one Step has found out about an open failback. The zero value means that the guest waits for its turn.
 type failbackResult struct {
 	end     ft.FailbackState // the outcome, or empty if the failback stays open
-	detail  string           // why the failback has ended, or what it is waiting for
+	detail  ft.Reason        // why the failback has ended, or what it is waiting for
 	isStuck bool             // nothing is being done about detail, so the failback fails after failbackStuckTimeout
 }
 
@@ -47,17 +47,15 @@ func NewDriver(r *round.Round) *Driver {
 	return &Driver{Round: r, advisor: newAdvisor(r), health: newHealthTracker(r), plans: plans.NewPlanner(r), switchovers: switchover.NewChecker(r.Cluster)}
 }
 
-func failbackWaits(format string, args ...any) failbackResult {
-	return failbackResult{detail: fmt.Sprintf(format, args...)}
-}
+func failbackWaits(why ft.Reason) failbackResult { return failbackResult{detail: why} }
 
-func failbackIsStuck(why string) failbackResult { return failbackResult{detail: why, isStuck: true} }
+func failbackIsStuck(why ft.Reason) failbackResult { return failbackResult{detail: why, isStuck: true} }
 
-func failbackFails(why string) failbackResult {
+func failbackFails(why ft.Reason) failbackResult {
 	return failbackResult{end: ft.FailbackFailed, detail: why}
 }
 
-func failbackIsObsolete(why string) failbackResult {
+func failbackIsObsolete(why ft.Reason) failbackResult {
 	return failbackResult{end: ft.FailbackCancelled, detail: why}
 }
 
@@ -85,7 +83,7 @@ func (d *Driver) FailBack() {
 		}
 		result := queue.advance(record, &progress)
 		if result = update(&progress, d.Now, result); result.end != "" {
-			ended = append(ended, ledger.EndFailback(record, result.end, result.detail))
+			ended = append(ended, ledger.EndFailback(record, result.end, result.detail.String()))
 		}
 		d.State.Failbacks[pair] = progress
 	}
@@ -108,7 +106,7 @@ func update(p *leader.FailbackProgress, now time.Time, result failbackResult) fa
 		return failbackFails(result.detail)
 	}
 	if now.Sub(p.StuckSince) < leader.ReportLagMax { // After each step, the hosts' reports disagree for a moment.
-		p.Detail = ""
+		p.Detail = ft.Reason{}
 	}
 	return result
 }
@@ -118,31 +116,31 @@ func (q *failbackQueue) advance(record ft.FailoverRecord, progress *leader.Failb
 	request, p := record.Failback, q.PairNow(record.Pair)
 	switch {
 	case record.Hosts.Preferred != request.To:
-		return failbackIsObsolete("its preferred host was changed")
+		return failbackIsObsolete(reasons.PreferredHostChanged.With())
 	case q.Record(record.Pair).ProtectionEnded():
-		return failbackIsObsolete("its protection was ended")
+		return failbackIsObsolete(reasons.ProtectionWasEnded.With())
 	case request.Auto && q.State.Settings.Auto.Failback == 0:
-		return failbackIsObsolete("auto.failback was turned off")
+		return failbackIsObsolete(reasons.AutoFailbackTurnedOff.With())
 	case q.View.ProtectedPair(record.Pair) == nil:
-		return failbackIsStuck("no host reports it")
+		return failbackIsStuck(reasons.FailbackGuestUnreported.With())
 	case hasLeftAgain(record):
-		return failbackIsObsolete("it has arrived, and has then been moved away")
+		return failbackIsObsolete(reasons.LeftPreferredHost.With())
 	case request.Auto && record.FailedOn == request.To:
 		return failbackFails(q.WhyNeverAutomatic(record))
 	}
 	held := q.advisor.whyFailbackIsHeld(request)
-	if record.Host != request.To && held == "" {
+	if record.Host != request.To && held.IsZero() {
 		defer q.keepAhead(record)
 	}
 	switch {
 	case record.FailoverInProgress() && !record.Failover.Kind().Planned():
-		return failbackWaits("it is being failed over to %s", record.Failover.To)
+		return failbackWaits(reasons.FailbackAwaitsFailover.With(record.Failover.To))
 	case record.FailoverInProgress():
-		return failbackWaits("it is moving to %s", record.Failover.To)
+		return failbackWaits(reasons.FailbackSwitching.With(record.Failover.To))
 	case q.InRun(record.Pair) && record.Host == request.To: // Its replicas are rejoining, which takes seconds.
-		return failbackResult{detail: q.PauseText()}
+		return failbackWaits(q.PauseText())
 	case q.InRun(record.Pair):
-		return failbackWaits("%s", cmp.Or(q.PauseText(), q.copyingText(record.Pair)))
+		return failbackWaits(ft.FirstReason(q.PauseText(), q.copyInProgress(record.Pair)))
 	}
 	q.requestSecondary(record, progress)
 	if record.Host == request.To {
@@ -153,48 +151,48 @@ func (q *failbackQueue) advance(record ft.FailoverRecord, progress *leader.Failb
 	}
 	if err := q.advisor.checkFailbackHost(p, request.To); err != nil {
 		if reported.StateOf(q.View, request.To) == ft.StateSuspect {
-			return failbackIsStuck(err.Error())
+			return failbackIsStuck(ft.ReasonOf(err))
 		}
-		return failbackFails(err.Error())
+		return failbackFails(ft.ReasonOf(err))
 	}
-	if held != "" {
-		return failbackWaits("%s", held)
+	if !held.IsZero() {
+		return failbackWaits(held)
 	}
 	if err := q.switchovers.CheckMovable(record); err != nil {
-		return failbackIsStuck(err.Error())
+		return failbackIsStuck(ft.ReasonOf(err))
 	}
 	if pairView := q.View.ProtectedPair(record.Pair); !q.IsProtected(pairView) {
-		return q.notProtected(pairView, "it is not protected")
+		return q.notProtected(pairView, reasons.FailbackUnprotected.With())
 	}
 	return q.beginNextStep(record, progress)
 }
 
-// whyFailbackIsHeld returns why no step of a failback may begin now, or an empty string.
-func (a *advisor) whyFailbackIsHeld(request ft.Failback) string {
+// whyFailbackIsHeld returns why no step of a failback may begin now, or no reason.
+func (a *advisor) whyFailbackIsHeld(request ft.Failback) ft.Reason {
 	switch {
-	case a.State.HoldReason != "":
+	case !a.State.HoldReason.IsZero():
 		return a.State.HoldReason
 	case a.State.Brake != nil:
 		return a.State.Brake.Text
 	case request.Auto:
 		return a.whyNoAutomaticFailback(request.To)
 	}
-	return ""
+	return ft.Reason{}
 }
 
-// copyingText describes the move that the running plan has for a pair.
-func (d *Driver) copyingText(pair string) string {
+// copyInProgress describes the move that the running plan has for a pair.
+func (d *Driver) copyInProgress(pair string) ft.Reason {
 	if open := reported.SecondaryMoveInProgress(d.Run, pair); open != nil && open.Move.Destination() != "" {
-		return "its disks are being copied to " + string(open.Move.To)
+		return reasons.FailbackCopying.With(open.Move.To)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // awaitProtection ends the failback of a guest that has arrived, once the guest has all of its replicas again.
 func (d *Driver) awaitProtection(record ft.FailoverRecord, progress *leader.FailbackProgress) failbackResult {
 	pairView := d.View.ProtectedPair(record.Pair)
 	if !d.IsProtected(pairView) {
-		return d.notProtected(pairView, fmt.Sprintf("it is on %s, but is not protected", record.Host))
+		return d.notProtected(pairView, reasons.ArrivedUnprotected.With(record.Host))
 	}
 	isSettled := reported.MissingSecondaries(d.PairNow(record.Pair)) <= 0 && !d.Assess(record.Pair).IsSwappingRoles()
 	// A replica may have been missing before the failback, so the wait is limited.
@@ -202,18 +200,16 @@ func (d *Driver) awaitProtection(record ft.FailoverRecord, progress *leader.Fail
 	if isSettled || hasWaited {
 		return failbackResult{end: ft.FailbackDone}
 	}
-	return failbackIsStuck("it is waiting for its other replicas")
+	return failbackIsStuck(reasons.FailbackAwaitsReplicas.With())
 }
 
 // notProtected returns the result for a guest that has no replica in sync. what describes that state.
-func (d *Driver) notProtected(pairView *ft.PairView, what string) failbackResult {
+func (d *Driver) notProtected(pairView *ft.PairView, what ft.Reason) failbackResult {
 	if pairView.Protection.Uncompared {
-		return failbackWaits("its replica is being compared")
+		return failbackWaits(reasons.FailbackAwaitsComparison.With())
 	}
-	if why := cmp.Or(d.State.Repairs[pairView.Pair].WaitReason, pairView.Protection.Reason); why != "" {
-		what += "; " + why
-	}
-	return failbackIsStuck(what)
+	why := ft.FirstReason(d.State.Repairs[pairView.Pair].WaitReason, pairView.Protection.Why())
+	return failbackIsStuck(ft.JoinReasons("; ", what, why))
 }
 
 // lastSwitchover returns the guest's latest switchover if it has begun since its failback was requested, and otherwise nil.
@@ -238,7 +234,7 @@ func (d *Driver) lastStepFailure(record ft.FailoverRecord, progress *leader.Fail
 		for i, m := range run.Plan.Moves {
 			isOwn := m.Pair == record.Pair && m.BeforeSwitchover && run.Ref(i).Follows(record.Failback.After)
 			if isOwn && run.Moves[i].Phase != ft.MoveDone {
-				return failbackFails(fmt.Sprintf("it did not get a replica on %s; %s", m.To, run.Moves[i].Detail)), true
+				return failbackFails(reasons.FailbackGotNoReplica.With(m.To, run.Moves[i].Detail)), true
 			}
 		}
 	}
@@ -248,7 +244,7 @@ func (d *Driver) lastStepFailure(record ft.FailoverRecord, progress *leader.Fail
 	}
 	isTemporary := slices.Contains([]string{ft.RefusedBusy, ft.RefusedRestarted, ft.RefusedMember}, f.Refused)
 	if !isTemporary || progress.Switchovers >= failbackSwitchoversMax {
-		return failbackFails(f.Detail), true
+		return failbackFails(ft.Verbatim(f.Detail)), true
 	}
-	return failbackWaits("its switchover will be retried; %s", f.Detail), d.Ago(f.Ended) < switchover.RetryDelay
+	return failbackWaits(reasons.SwitchoverRetried.With(f.Detail)), d.Ago(f.Ended) < switchover.RetryDelay
 }

@@ -40,7 +40,7 @@ func TestAnOpenAutomaticFailbackEndsWhenTheGuestHasFailedOnItsHost(t *testing.T)
 	record.Hosts.Preferred, record.FailedOn = "host-d", "host-d"
 	record.Failback = ft.Failback{State: ft.FailbackOpen, To: "host-d", Auto: true}
 	got := d.newFailbackQueue().advance(record, &leader.FailbackProgress{})
-	if got.end != ft.FailbackFailed || !strings.Contains(got.detail, "has failed on host-d") {
+	if got.end != ft.FailbackFailed || !strings.Contains(got.detail.String(), "has failed on host-d") {
 		t.Errorf("got %+v, want the failback to fail", got)
 	}
 }

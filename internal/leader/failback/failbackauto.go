@@ -1,12 +1,12 @@
 package failback
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -25,7 +25,6 @@ const (
 	// switchQuietPeriod is how long a guest is left alone after a step of ftctl switch. That command may take several steps, and
 	// changes the preferred host only with the last one.
 	switchQuietPeriod = time.Minute
-	waitingToReturn   = "waiting to return automatically; "
 )
 
 // findDueFailbacks marks the automatic failbacks that are due, and records what the other guests are waiting for. before is
@@ -40,7 +39,7 @@ func (d *Driver) findDueFailbacks(before map[string]leader.FailbackProgress) {
 			continue
 		}
 		progress := before[record.Pair] // The last plan's reason stands until the next plan.
-		if why := d.advisor.whyNotAutomaticNow(record); why != "" {
+		if why := d.advisor.whyNotAutomaticNow(record); !why.IsZero() {
 			progress = leader.FailbackProgress{Detail: why}
 		} else if !d.Now.Before(progress.NextPlan) {
 			due = append(due, record.Pair)
@@ -50,9 +49,9 @@ func (d *Driver) findDueFailbacks(before map[string]leader.FailbackProgress) {
 	if len(due) == 0 || d.HasUrgentWork() {
 		return
 	}
-	plan := d.advisor.planFailbacks(due, wire.FailbackRequest{})
+	plan, whyStays := d.advisor.planFailbacks(due, wire.FailbackRequest{})
 	for _, stays := range plan.Staying {
-		d.State.Failbacks[stays.Pair] = leader.FailbackProgress{Detail: waitingToReturn + stays.Reason, NextPlan: d.Now.Add(plans.AutoPlanInterval)}
+		d.State.Failbacks[stays.Pair] = leader.FailbackProgress{Detail: reasons.FailbackNotDue.With(whyStays[stays.Pair]), NextPlan: d.Now.Add(plans.AutoPlanInterval)}
 	}
 	for _, m := range plan.Moves {
 		d.State.Failbacks[m.Pair] = leader.FailbackProgress{IsDue: true}
@@ -72,68 +71,68 @@ func ToSubmit(s leader.State, tasks []ledger.Task) (pairs []string) {
 	return pairs
 }
 
-// whyNotAutomaticNow returns why a guest's automatic failback is not planned now, or an empty string.
-func (a *advisor) whyNotAutomaticNow(record ft.FailoverRecord) string {
-	if why := a.WhyNeverAutomatic(record); why != "" {
+// whyNotAutomaticNow returns why a guest's automatic failback is not planned now, or no reason.
+func (a *advisor) whyNotAutomaticNow(record ft.FailoverRecord) ft.Reason {
+	if why := a.WhyNeverAutomatic(record); !why.IsZero() {
 		return why
 	}
-	if why := a.whyFailbackIsNotDue(record); why != "" {
-		return waitingToReturn + why
+	if why := a.whyFailbackIsNotDue(record); !why.IsZero() {
+		return reasons.FailbackNotDue.With(why)
 	}
 	if err := a.checkLeavesNoSnapshots(record); err != nil {
-		return err.Error()
+		return ft.ReasonOf(err)
 	}
 	if _, err := a.checkOldCopy(record, false); err != nil {
-		return err.Error()
+		return ft.ReasonOf(err)
 	}
-	return ""
+	return ft.Reason{}
 }
 
-// whyFailbackIsNotDue returns what a guest's automatic failback is waiting for, or an empty string if it is due.
-func (a *advisor) whyFailbackIsNotDue(record ft.FailoverRecord) string {
+// whyFailbackIsNotDue returns what a guest's automatic failback is waiting for, or no reason if it is due.
+func (a *advisor) whyFailbackIsNotDue(record ft.FailoverRecord) ft.Reason {
 	p, to := a.PairNow(record.Pair), record.Hosts.Preferred
 	if err := a.checkFailbackHost(p, to); err != nil {
-		return err.Error()
+		return ft.ReasonOf(err)
 	}
-	if why := a.whyFailbackIsHeld(ft.Failback{To: to, Auto: true}); why != "" {
+	if why := a.whyFailbackIsHeld(ft.Failback{To: to, Auto: true}); !why.IsZero() {
 		return why
 	}
 	if err := a.switchovers.CheckLinksForFailback(record, to); err != nil {
-		return err.Error()
+		return ft.ReasonOf(err)
 	}
 	if task := ledger.TaskHolding(a.State.Ledger.Tasks, record.UUID); task != nil && task.By != ft.AutoBy {
-		return fmt.Sprintf("operation %s (%s) is running", task.ID, task.Text)
+		return reasons.AwaitsOperation.With(task.ID, task.Text)
 	}
 	guestErr := a.switchovers.CheckMovable(record)
 	switch wait := a.failbackRetryWait(record); {
 	case wait > 0:
-		return fmt.Sprintf("the next attempt is in %v; %s", wait.Round(time.Second), record.Failback.Why)
+		return reasons.FailbackRetried.With(wait.Round(time.Second), record.Failback.Why)
 	case p.Off != nil:
-		return "it is shut off"
+		return reasons.FailbackGuestOff.With()
 	case guestErr != nil:
-		return guestErr.Error()
+		return ft.ReasonOf(guestErr)
 	case p.Pinned:
-		return "its replica is pinned"
+		return reasons.FailbackReplicaPinned.With()
 	case record.FailoverInProgress() || a.InRun(p.Name) || a.wasJustSwitched(record):
-		return "it is being moved, or has just been moved"
+		return reasons.FailbackAwaitsMove.With()
 	case !a.IsProtected(a.View.ProtectedPair(p.Name)):
-		return "it must be protected first"
+		return reasons.FailbackAwaitsProtection.With()
 	}
-	return ""
+	return ft.Reason{}
 }
 
-// whyNoAutomaticFailback returns why no step of an automatic failback to a host may begin now, or an empty string.
-func (a *advisor) whyNoAutomaticFailback(to ft.HostID) string {
+// whyNoAutomaticFailback returns why no step of an automatic failback to a host may begin now, or no reason.
+func (a *advisor) whyNoAutomaticFailback(to ft.HostID) ft.Reason {
 	windows := a.State.Settings.Auto.Windows
 	switch {
 	case !a.State.Ledger.Controls.Maintenance.Over():
-		return "a rolling maintenance is in progress"
-	case a.health.whyHostIsUnproven(to) != "":
+		return reasons.FailbackAwaitsMaintenance.With()
+	case !a.health.whyHostIsUnproven(to).IsZero():
 		return a.health.whyHostIsUnproven(to)
 	case len(windows) > 0 && !slices.ContainsFunc(windows, func(w ft.Window) bool { return w.Contains(a.Now) }):
-		return "it is waiting for a maintenance window"
+		return reasons.FailbackAwaitsWindow.With()
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // failbackRetryWait returns how much longer a guest is left alone after a failback that has failed, or that an operator has

@@ -33,7 +33,7 @@ func TestAHostMustBeHealthyLongerAfterEachFailure(t *testing.T) {
 		d.State.Ledger.HostFailures = []ft.HostFailures{{Host: "host-a", Count: test.failures, At: now.Add(-test.lastWas)}}
 		for healthyFor, wantDue := range map[time.Duration]bool{test.want - time.Second: false, test.want: true} {
 			d.State.Healthy = map[ft.HostID]leader.HostHealth{"host-a": {Since: now.Add(-healthyFor)}}
-			if why := d.whyHostIsUnproven("host-a"); (why == "") != wantDue {
+			if why := d.whyHostIsUnproven("host-a"); why.IsZero() != wantDue {
 				t.Errorf("%s, healthy for %v: got %q, want a wait of %v", test.name, healthyFor, why, test.want)
 			}
 		}
@@ -47,7 +47,7 @@ func TestTheBrakeAndAMaintenanceHoldAutomaticFailbacks(t *testing.T) {
 		want   string
 	}{
 		{name: "nothing", change: func(*leader.State) {}},
-		{name: "the brake", change: func(s *leader.State) { s.Brake = &leader.Braked{Text: "2 of 6 hosts lost"} }, want: "2 of 6 hosts lost"},
+		{name: "the brake", change: func(s *leader.State) { s.Brake = &leader.Braked{Text: ft.Verbatim("2 of 6 hosts lost")} }, want: "2 of 6 hosts lost"},
 		{
 			name: "a maintenance", want: "a rolling maintenance is in progress",
 			change: func(s *leader.State) { s.Ledger.Controls.Maintenance = &ft.Maintenance{Phase: ft.MaintenanceReturning} },
@@ -58,7 +58,7 @@ func TestTheBrakeAndAMaintenanceHoldAutomaticFailbacks(t *testing.T) {
 		d.State.Settings.Auto.Failback = time.Minute
 		d.State.Healthy = map[ft.HostID]leader.HostHealth{"host-a": {Since: time.Unix(0, 0)}}
 		test.change(&d.State)
-		if got := d.whyFailbackIsHeld(ft.Failback{To: "host-a", Auto: true}); got != test.want {
+		if got := d.whyFailbackIsHeld(ft.Failback{To: "host-a", Auto: true}).String(); got != test.want {
 			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
 		}
 	}

@@ -1,10 +1,8 @@
 package failback
 
 import (
-	"fmt"
-
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/stale"
 )
@@ -15,13 +13,13 @@ import (
 
 // checkOldCopy returns an error if a guest's stale copy on its preferred host prevents its failback. mayOverwrite is the operator's
 // permission. If the failback needs that permission, loss says why the copy may still be needed.
-func (a *advisor) checkOldCopy(record ft.FailoverRecord, mayOverwrite bool) (loss string, err error) {
+func (a *advisor) checkOldCopy(record ft.FailoverRecord, mayOverwrite bool) (loss ft.Reason, err error) {
 	p, to := a.PairNow(record.Pair), record.Hosts.Preferred
 	if p.HasSecondaryOn(to) || a.View.ProtectedPair(record.Pair).Protection.Shared {
-		return "", nil
+		return ft.Reason{}, nil
 	}
 	if err := stale.CheckNoUniqueCopy(a.View, record.UUID, to); err != nil || reported.HasUniqueCopy(a.View, record.UUID, to) {
-		return "", err
+		return ft.Reason{}, err
 	}
 	for _, s := range a.staleSurvey.CopiesOn(to, record.UUID) {
 		switch outcome := a.staleSurvey.DisposalOf(s); {
@@ -29,7 +27,7 @@ func (a *advisor) checkOldCopy(record ft.FailoverRecord, mayOverwrite bool) (los
 		case mayOverwrite:
 			loss = a.staleSurvey.ReasonFor(s, outcome)
 		default:
-			return "", fmt.Errorf("only ftctl failback %s overwrites its stale copy on %s; %s", text.Shell(p.Called()), to, a.staleSurvey.ReasonFor(s, outcome))
+			return ft.Reason{}, reasons.FailbackWouldOverwrite.With(p.Called(), to, a.staleSurvey.ReasonFor(s, outcome))
 		}
 	}
 	return loss, nil

@@ -1,14 +1,12 @@
 package failback
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/allowedhosts"
@@ -19,7 +17,6 @@ import (
 	"ftagent/internal/leader/round"
 	"ftagent/internal/leader/stale"
 	"ftagent/internal/leader/switchover"
-	"ftagent/internal/monitor/summary"
 	"ftagent/internal/planner"
 )
 
@@ -54,7 +51,7 @@ func Plan(now time.Time, s leader.State, v *ft.View, r wire.FailbackRequest) (wi
 	if !r.All {
 		pairs = slices.DeleteFunc(pairs, func(pair string) bool { return !slices.Contains(r.Pairs, pair) })
 	}
-	plan := d.planFailbacks(pairs, r)
+	plan, _ := d.planFailbacks(pairs, r)
 	return plan, d.failbackRequests(plan, r), nil
 }
 
@@ -109,29 +106,22 @@ type failbackForecast struct {
 }
 
 // planFailbacks plans the failbacks of guests that are not on their preferred hosts. Guests that come earlier in the start order
-// get the capacity first. Of the request, only the permissions and the author count.
-func (a *advisor) planFailbacks(pairs []string, r wire.FailbackRequest) wire.FailbackPlan {
-	plan := wire.FailbackPlan{Version: 1, Moves: []wire.FailbackMove{}, Staying: []wire.FailbackStays{}}
+// get the capacity first. Of the request, only the permissions and the author count. whyStays has the reasons of plan.Staying, by pair.
+func (a *advisor) planFailbacks(pairs []string, r wire.FailbackRequest) (plan wire.FailbackPlan, whyStays map[string]ft.Reason) {
+	whyStays = map[string]ft.Reason{}
+	plan = wire.FailbackPlan{Version: 1, Moves: []wire.FailbackMove{}, Staying: []wire.FailbackStays{}}
 	forecast := &failbackForecast{advisor: a, snapshot: a.snapshotAfterRun(), running: assess.StartMemoryOf(a.View, a.State.Ledger.FailoverRecords)}
 	for _, pair := range a.inFailbackOrder(pairs) {
 		record := a.State.Ledger.FailoverRecord(pair)
-		stays := wire.FailbackStays{Pair: pair, Guest: a.View.Snapshot.Called(pair), To: record.Hosts.Preferred}
-		if r.By == ft.AutoBy && !record.Failback.Open() {
-			stays.Reason = a.whyNotAutomaticNow(record)
-		}
-		if stays.Reason != "" {
-			plan.Staying = append(plan.Staying, stays)
-			continue
-		}
-		move, err := forecast.add(record, r)
+		move, err := forecast.addIfDue(record, r)
 		if err != nil {
-			stays.Reason = err.Error()
-			plan.Staying = append(plan.Staying, stays)
+			whyStays[pair] = ft.ReasonOf(err)
+			plan.Staying = append(plan.Staying, wire.FailbackStays{Pair: pair, Guest: a.View.Snapshot.Called(pair), To: record.Hosts.Preferred, Reason: err.Error()})
 			continue
 		}
 		plan.Moves = append(plan.Moves, move)
 	}
-	return plan
+	return plan, whyStays
 }
 
 // snapshotAfterRun returns a snapshot with the replicas where the running plan puts them.
@@ -144,6 +134,16 @@ func (a *advisor) snapshotAfterRun() ft.Snapshot {
 		}
 	}
 	return after.Snapshot
+}
+
+// addIfDue is like add, but refuses a new automatic failback that is not due.
+func (f *failbackForecast) addIfDue(record ft.FailoverRecord, r wire.FailbackRequest) (wire.FailbackMove, error) {
+	if r.By == ft.AutoBy && !record.Failback.Open() {
+		if why := f.whyNotAutomaticNow(record); !why.IsZero() {
+			return wire.FailbackMove{}, why
+		}
+	}
+	return f.add(record, r)
 }
 
 // add returns the work for one guest's failback and counts it in the forecast, or returns why the guest cannot return.
@@ -169,17 +169,17 @@ func (f *failbackForecast) add(record ft.FailoverRecord, r wire.FailbackRequest)
 	}
 	route, err := planner.RouteBack(f.snapshot, p.Name, to)
 	if err != nil {
-		return move, errors.New(switchover.RefusalText(err))
+		return move, switchover.WhyRefused(err)
 	}
 	if p.HasSecondaryOn(to) && !move.Shared && f.IsProtected(f.View.ProtectedPair(p.Name)) {
 		if _, err := f.switchovers.To(p.Name, to); err != nil && ft.CauseOf(err) == "" { // A refusal with a cause is temporary.
-			return move, errors.New(switchover.RefusalText(err))
+			return move, switchover.WhyRefused(err)
 		}
 	}
 	if err := f.takeMemory(p, to); err != nil {
 		return move, err
 	}
-	move.Overwrites = loss
+	move.Overwrites = loss.String()
 	move.Via = route.Via
 	move.Leaves = route.Leaves
 	move.CopyGiB = route.CopyGiB
@@ -200,7 +200,7 @@ func (f *failbackForecast) takeMemory(p *ft.Pair, to ft.HostID) error {
 		return nil
 	}
 	if missing := ft.MiB(host.MissingToSwitch(p).MemoryMiB); missing > 0 {
-		return fmt.Errorf("%s is %v of memory short to run it", to, missing)
+		return reasons.FailbackNeedsMemory.With(to, missing)
 	}
 	host.Remove(p)
 	host.Run(p.Demand.Compute())
@@ -209,14 +209,14 @@ func (f *failbackForecast) takeMemory(p *ft.Pair, to ft.HostID) error {
 
 // checkFailbackHost returns an error if a guest must not return to a host.
 func (a *advisor) checkFailbackHost(p *ft.Pair, to ft.HostID) error {
-	if why := reported.WhyClosed(reported.HostByName(a.View, to), to); why != "" {
-		return errors.New(why)
+	if why := reported.WhyClosed(reported.HostByName(a.View, to), to); !why.IsZero() {
+		return why
 	}
 	if !allowedhosts.IsAllowed(a.View, p, to) {
-		return errors.New(summary.PreferredHostIsExcluded(p.Called(), to))
+		return reasons.FailbackNotAllowed.With(to, p.Called())
 	}
 	if slices.Contains(a.needs.FailedDisks(p.Name), to) {
-		return fmt.Errorf("its disk on %s has failed; repair the disk, and run ftctl discard %s %[1]s", to, text.Shell(p.Called()))
+		return reasons.FailbackDiskFailed.With(to, p.Called())
 	}
 	return nil
 }

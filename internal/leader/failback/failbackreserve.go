@@ -110,7 +110,7 @@ func (r *ReserveRepairer) reserveRepairSnapshot() (s ft.Snapshot, awaitsHost boo
 	}
 	s.Hosts = slices.Clone(s.Hosts)
 	for i := range s.Hosts {
-		if h := &s.Hosts[i]; h.Open() && r.health.whyHostIsUnproven(h.Name) != "" {
+		if h := &s.Hosts[i]; h.Open() && !r.health.whyHostIsUnproven(h.Name).IsZero() {
 			h.Cordoned = true
 			awaitsHost = true
 		}

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/movecapacity"
@@ -55,7 +56,7 @@ func (q *failbackQueue) beginNextStep(record ft.FailoverRecord, progress *leader
 		return failbackResult{}
 	}
 	if err := q.advisor.checkLeavesNoSnapshots(record); err != nil { // A snapshot may have been taken since the request.
-		return failbackFails(err.Error())
+		return failbackFails(ft.ReasonOf(err))
 	}
 	route, hasReplica := planner.Route{To: to}, p.HasSecondaryOn(to)
 	var snapshot ft.Snapshot
@@ -66,7 +67,7 @@ func (q *failbackQueue) beginNextStep(record ft.FailoverRecord, progress *leader
 		snapshot = movecapacity.Left(q.Round)
 		var err error
 		if route, err = planner.RouteBack(snapshot, p.Name, to); err != nil {
-			return failbackFails(switchover.RefusalText(err))
+			return failbackFails(switchover.WhyRefused(err))
 		}
 	}
 	hasTakenDetour := lastSwitchover(record) != nil && lastSwitchover(record).Phase == ft.FailoverDone
@@ -92,7 +93,7 @@ func (q *failbackQueue) reserveCopy(record ft.FailoverRecord) (_ failbackResult,
 		return failbackResult{}, false
 	}
 	if _, err := q.advisor.checkOldCopy(record, record.Failback.Overwrite); err != nil { // The copy may have changed since the request.
-		return failbackIsStuck(err.Error()), false
+		return failbackIsStuck(ft.ReasonOf(err)), false
 	}
 	q.isFull[to] = true
 	return failbackResult{}, true
@@ -101,11 +102,11 @@ func (q *failbackQueue) reserveCopy(record ft.FailoverRecord) (_ failbackResult,
 // beginSwitchover begins the switchover of a guest to its replica on a host, if the limits allow it.
 func (q *failbackQueue) beginSwitchover(record ft.FailoverRecord, to ft.HostID, progress *leader.FailbackProgress) failbackResult {
 	if record.Failback.Auto { // A host checks the guest's address hook only once it has a replica, which may be new.
-		if why := q.WhyClientsWouldLose(record.Pair, to); why != "" {
+		if why := q.WhyClientsWouldLose(record.Pair, to); !why.IsZero() {
 			return failbackFails(why)
 		}
 		if q.AddressOf(record.Pair).IsUnchecked(to) {
-			return failbackIsStuck("its address hook has not passed its check on " + string(to))
+			return failbackIsStuck(reasons.TargetHookUnchecked.With(to))
 		}
 	}
 	if !q.fitsLimits(ft.Move{From: record.Host, To: to}) || q.leavesTooManyUnprotected(record.Pair) {
@@ -116,11 +117,11 @@ func (q *failbackQueue) beginSwitchover(record ft.FailoverRecord, to ft.HostID, 
 	case ft.CauseOf(err) == ft.CauseInPlan: // For example, another member of its group is being moved.
 		return failbackResult{}
 	case err != nil:
-		return failbackIsStuck(switchover.RefusalText(err))
+		return failbackIsStuck(switchover.WhyRefused(err))
 	}
 	progress.Switchovers++
 	q.Propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: q.failbackAuthor(record)})
-	return failbackWaits("it is moving to %s", to)
+	return failbackWaits(reasons.FailbackSwitching.With(to))
 }
 
 // beginRelocation moves one of a guest's replicas to its preferred host, if the limits allow it.
@@ -128,7 +129,7 @@ func (q *failbackQueue) beginRelocation(record ft.FailoverRecord, snapshot ft.Sn
 	options := planner.Options{Approach: snapshot.Policy.Approach, Relocate: &wire.Relocation{Pair: record.Pair, Host: record.Failback.To}}
 	plan, err := planner.Plan(snapshot, options)
 	if err != nil {
-		return failbackFails(switchover.RefusalText(err))
+		return failbackFails(switchover.WhyRefused(err))
 	}
 	if len(plan.Moves) > 0 && q.fitsLimits(plan.Moves[0]) {
 		q.BeginRun(plan, nil, ft.Run{By: q.failbackAuthor(record).By, Failback: true})
@@ -153,7 +154,7 @@ func (d *Driver) awaitsPlan() failbackResult {
 	if d.Run.Failback {
 		return failbackResult{}
 	}
-	return failbackWaits("it is waiting for plan %s", d.Run.Plan.ID)
+	return failbackWaits(reasons.FailbackAwaitsPlan.With(d.Run.Plan.ID))
 }
 
 // fitsLimits reports whether a move or a switchover fits into policy.limits, in addition to all moves and switchovers that are under

@@ -1,11 +1,11 @@
 package failback
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/round"
@@ -103,22 +103,26 @@ func (h *healthTracker) withFailure(failures ft.HostFailures) ft.HostFailures {
 	return failures
 }
 
-// whyHostIsUnproven returns why guests must not return to a host automatically yet, or an empty string if it has been healthy for long
+// whyHostIsUnproven returns why guests must not return to a host automatically yet, or no reason if it has been healthy for long
 // enough.
-func (h *healthTracker) whyHostIsUnproven(host ft.HostID) string {
+func (h *healthTracker) whyHostIsUnproven(host ft.HostID) ft.Reason {
 	health, isHealthy := h.State.Healthy[host]
 	if !isHealthy {
-		return fmt.Sprintf("%s is not healthy", host)
+		return reasons.PreferredHostUnhealthy.With(host)
 	}
-	wait, cause := h.State.Settings.Auto.Failback-h.Ago(health.Since), ""
-	if failures := h.State.Ledger.FailuresOf(host); failures.Count > 1 && h.Ago(failures.At) < failureMemory {
+	wait, failures := h.State.Settings.Auto.Failback-h.Ago(health.Since), h.State.Ledger.FailuresOf(host)
+	keepsFailing := failures.Count > 1 && h.Ago(failures.At) < failureMemory
+	if keepsFailing {
 		wait += failurePenalty(failures.Count)
-		cause = fmt.Sprintf(", because it has failed %d times", failures.Count)
 	}
 	if wait <= 0 {
-		return ""
+		return ft.Reason{}
 	}
-	return fmt.Sprintf("%s must stay healthy for another %v%s", host, max(wait.Round(time.Second), time.Second), cause)
+	wait = max(wait.Round(time.Second), time.Second)
+	if keepsFailing {
+		return reasons.PreferredHostUnreliable.With(host, wait, failures.Count)
+	}
+	return reasons.PreferredHostUnproven.With(host, wait)
 }
 
 // failurePenalty returns the additional wait for a host that has failed count times, which must be at least twice.

@@ -1,10 +1,9 @@
 package failback
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -21,10 +20,10 @@ func (d *Driver) replaceForgottenPreferences() {
 		if reported.StateOf(d.View, record.Host) != ft.StateAlive || reported.StateOf(d.View, record.Hosts.Preferred) == ft.StateAlive {
 			continue
 		}
-		message := fmt.Sprintf("%s now prefers %s, because %s is forgotten", d.View.Snapshot.Called(record.Pair), record.Host, record.Hosts.Preferred)
+		message := reasons.PreferredHostForgotten.With(d.View.Snapshot.Called(record.Pair), record.Host, record.Hosts.Preferred)
 		d.Propose(ledger.Entry{
 			Kind: ledger.EntryObserved, Hosts: &ledger.HostsChange{Pair: record.Pair, UUID: record.UUID, Preferred: record.Host},
-			Events: []ft.Event{{Kind: ft.EventPair, Pair: record.Pair, Text: message}},
+			Events: []ft.Event{{Kind: ft.EventPair, Pair: record.Pair, Text: message.String()}},
 		})
 	}
 }

@@ -1,10 +1,8 @@
 package failback
 
 import (
-	"fmt"
-
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 )
 
 // checkLeavesNoSnapshots returns an error if a guest's failback would leave its snapshots behind without an operator's permission.
@@ -20,6 +18,5 @@ func (a *advisor) checkLeavesNoSnapshots(record ft.FailoverRecord) error {
 	if snapshots.Count == 0 {
 		return nil
 	}
-	return fmt.Errorf("its snapshots (%v) would stay on %s; delete them, or run ftctl failback %s --leave-snapshots",
-		snapshots, record.Host, text.Shell(a.PairNow(record.Pair).Called()))
+	return reasons.FailbackLeavesSnapshots.With(snapshots, record.Host, a.PairNow(record.Pair).Called())
 }

@@ -2,12 +2,12 @@ package failover
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/hostloss"
@@ -36,7 +36,7 @@ func NewDriver(r *round.Round) *Driver {
 // Without a majority it begins nothing, because another leader may exist.
 func (d *Driver) AdvanceFailovers() {
 	d.trackMajority()
-	if d.PauseText() != "" {
+	if !d.PauseText().IsZero() {
 		d.State.PausedAt = d.Now
 	}
 	d.fencer.FenceLostHosts()
@@ -125,27 +125,27 @@ func (d *Driver) beginOrOfferFailover(verdict assess.Verdict, record *reported.R
 	if verdict.Alive || verdict.Deleted || verdict.StaysOnHost {
 		return false
 	}
-	verdict.Failover.Detail = verdict.ForceReason
+	verdict.Failover.Detail = verdict.ForceReason.String()
 	offer := leader.Offer{
 		Failover: verdict.Failover, StartFailure: verdict.StartFailure,
 		ForceReason: verdict.ForceReason, CheckAdvice: verdict.CheckAdvice, LosslessAdvice: verdict.LosslessAdvice,
 	}
-	cause := fmt.Sprintf("%s is lost", verdict.Failover.From)
+	cause := reasons.FailoverHostLost.With(verdict.Failover.From)
 	if hv := d.View.Host(verdict.Failover.From); hv != nil && hv.State != ft.StateDead && !verdict.Lost {
 		offer.Ended = true
-		cause = fmt.Sprintf("it has stopped on %s", verdict.Failover.From)
+		cause = reasons.StoppedOnOldHost.With(verdict.Failover.From)
 		if g := hv.Guest(verdict.Failover.UUID); g != nil && g.Breakdown != ft.BreakdownNone {
-			cause = g.Breakdown.Text(verdict.Failover.From)
+			cause = ft.Verbatim(g.Breakdown.Text(verdict.Failover.From))
 		}
 	}
 	if verdict.StartFailure != nil {
-		cause = verdict.StartFailure.Text(verdict.Failover.From)
+		cause = ft.Verbatim(verdict.StartFailure.Text(verdict.Failover.From))
 	}
 	d.State.Offers = append(d.State.Offers, offer)
 	mode := d.State.Settings.Failover.Mode
 	switch {
-	case d.State.Automatic(d.Now) && verdict.ForceReason == "" && !verdict.Confirm:
-		d.Propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &verdict.Failover, AuditInfo: ft.AuditInfo{Reason: cause}})
+	case d.State.Automatic(d.Now) && verdict.ForceReason.IsZero() && !verdict.Confirm:
+		d.Propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &verdict.Failover, AuditInfo: ft.AuditInfo{Reason: cause.String()}})
 		return true
 	case mode != leader.FailoverOff && !record.Offered:
 		d.Propose(ledger.Entry{Kind: ledger.EntryOffer, Failover: &verdict.Failover})

@@ -1,11 +1,11 @@
 package failover
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -33,7 +33,7 @@ func (p *promoter) considerGivingUp(f ft.Failover, attempt *leader.Attempt) bool
 	rivalHost := assess.RivalHostOf(p.View, p.Record(f.Pair).Ownership, f)
 	attempt.Why = p.whyGiveUp(f, attempt, rivalHost)
 	switch {
-	case attempt.Why == "":
+	case attempt.Why.IsZero():
 		attempt.GivingUpSince = time.Time{}
 		return rivalHost != ""
 	case attempt.GivingUpSince.IsZero():
@@ -47,34 +47,33 @@ func (p *promoter) considerGivingUp(f ft.Failover, attempt *leader.Attempt) bool
 		p.Request(leader.Action{Withdraw: p.failoverRequest(f, f.To)})
 	}
 	withdrawRefusal := p.State.Replies.ForFailover(f).WithdrawRefusal
-	attempt.WaitReason = fmt.Sprintf("the failover of %s is being abandoned: %s", f.Domain, attempt.Why)
+	attempt.WaitReason = reasons.FailoverBeingAbandoned.With(f.Domain, attempt.Why)
 	if withdrawRefusal != "" {
-		attempt.WaitReason = fmt.Sprintf("%[1]s, but %[2]s. Fix the cause; or, to discard what %[3]s has written there, run %[5]s on %[4]s, and move its images away",
-			attempt.Why, withdrawRefusal, text.Shell(f.Domain), f.To, reported.UndefineCommand(ft.Guest{Name: f.Domain}))
+		attempt.WaitReason = reasons.WithdrawalRefused.With(attempt.Why, withdrawRefusal, text.Shell(f.Domain), reported.UndefineCommand(ft.Guest{Name: f.Domain}), f.To)
 	}
 	return rivalHost != "" || withdrawRefusal == ""
 }
 
-// whyGiveUp returns why the failover should be abandoned, or an empty string. While the old host is lost, the leader keeps
+// whyGiveUp returns why the failover should be abandoned, or no reason. While the old host is lost, the leader keeps
 // trying a failing target, because no other host could serve. Once the old host is online again, it is preferred to a target
 // that keeps failing. It is also preferred to a target that was lost before it started the guest, because that replica has lost
 // the writes that were not flushed.
-func (p *promoter) whyGiveUp(f ft.Failover, attempt *leader.Attempt, rivalHost ft.HostID) string {
+func (p *promoter) whyGiveUp(f ft.Failover, attempt *leader.Attempt, rivalHost ft.HostID) ft.Reason {
 	to, replies := p.View.Host(f.To), p.State.Replies.ForFailover(f)
 	switch {
 	case rivalHost != "" && reported.HasNotStarted(to, f.UUID):
-		return fmt.Sprintf("the guest is running on %s", rivalHost)
+		return reasons.RunsOnThirdHost.With(rivalHost)
 	case deletedDuring(p.Cluster, f):
-		return fmt.Sprintf("it was deleted on %s", f.From)
-	case WhyTryNextReplica(p.Cluster, f) != "": // another replica should take over, and needs the target to release the shared disks
+		return reasons.DeletedDuringFailover.With(f.From)
+	case !WhyTryNextReplica(p.Cluster, f).IsZero(): // another replica should take over, and needs the target to release the shared disks
 		return WhyTryNextReplica(p.Cluster, f)
 	case f.Kind().Planned() || !hasStartablePrimary(p.View.Host(f.From), f.UUID):
 	case attempt.TargetLost && isUnused(to, f.UUID):
-		return fmt.Sprintf("%s was lost before it had started the guest", f.To)
+		return reasons.TargetLostBeforeStart.With(f.To)
 	case replies.Failures >= FailuresMax && reported.IsDown(to, f.UUID):
-		return fmt.Sprintf("%s could not start it (%s), and %s is online again", f.To, replies.LastError, f.From)
+		return reasons.TargetFailedOldHostBack.With(f.To, replies.LastError, f.From)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // hasStartablePrimary reports whether a live host has the guest as a primary, and has not reported a failure to start it.
@@ -96,19 +95,19 @@ func deletedDuring(c *assess.Cluster, f ft.Failover) bool {
 	return record.LastKnown.Deleted.IsZero() && reported.ReportsDeletion(c.View.Host(f.From), f.UUID)
 }
 
-// WhyTryNextReplica returns why an uncommitted failover should be abandoned in favour of another replica, or an empty string if it should
+// WhyTryNextReplica returns why an uncommitted failover should be abandoned in favour of another replica, or no reason if it should
 // not.
-func WhyTryNextReplica(c *assess.Cluster, f ft.Failover) string {
+func WhyTryNextReplica(c *assess.Cluster, f ft.Failover) ft.Reason {
 	if !f.CannotHaveRun() || f.Kind() != ft.FailoverAfterLoss {
-		return ""
+		return ft.Reason{}
 	}
 	switch replies := c.State.Replies.ForFailover(f); {
 	case !c.Assess(f.Pair).HasNextTarget(f):
 	case c.TargetMayOpenSharedDisks(f) && !reported.HasNotStarted(c.View.Host(f.To), f.UUID): // the target's paused process has the shared disks open
 	case reported.OrDead(c.View.Host(f.To), f.To).State == ft.StateDead:
-		return fmt.Sprintf("%s is lost, too", f.To)
+		return reasons.TargetLostToo.With(f.To)
 	case replies.Failures >= failuresBeforeNext, AwaitsRepair(c, f):
-		return fmt.Sprintf("%s could not start it (%s)", f.To, replies.LastError)
+		return reasons.TargetFailedToStart.With(f.To, replies.LastError)
 	}
-	return ""
+	return ft.Reason{}
 }

@@ -1,9 +1,8 @@
 package failover
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -27,18 +26,13 @@ func (p *promoter) mustAwaitTarget(f ft.Failover, attempt *leader.Attempt) bool 
 	return attempt.TargetLost && !reported.HasReported(p.View.Host(f.To))
 }
 
-// lostHostText tells the operators that a failover is waiting for one of its two hosts, and how to end the wait.
-func lostHostText(pair string, lost, other ft.HostID) string {
-	return fmt.Sprintf("%[2]s is waiting for %[1]s, which was lost and may have its last writes. Bring it back; or, to discard them and continue on %[3]s: ftctl forget %[1]s", lost, pair, other)
-}
-
-// sharedDisksWaitText returns instructions for the operator if the target is lost and may have the guest's shared disks open.
-// Otherwise it returns an empty string.
-func (p *promoter) sharedDisksWaitText(f ft.Failover) string {
+// whyAwaitsSharedDisks returns instructions for the operator if the target is lost and may have the guest's shared disks open.
+// Otherwise it returns no reason.
+func (p *promoter) whyAwaitsSharedDisks(f ft.Failover) ft.Reason {
 	if !p.isLostLongEnough(f.To) || p.ReleasedSharedDisks(f) {
-		return ""
+		return ft.Reason{}
 	}
-	return fmt.Sprintf("%[2]s is waiting for %[1]s, which was lost and may be using its shared disks. Bring %[1]s back; or make sure that it is off, and run ftctl forget %[1]s", f.To, f.Pair)
+	return reasons.AwaitsSharedDisks.With(f.Pair, f.To)
 }
 
 // isUnused reports whether a host says that it has no process of the guest, and at most a replica's definition.

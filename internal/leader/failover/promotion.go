@@ -1,13 +1,11 @@
 package failover
 
 import (
-	"cmp"
-	"fmt"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -37,7 +35,7 @@ func (p *promoter) continueAttempts() {
 		}
 		f, attempt := *record.Failover, p.State.Attempt(record)
 		attempt.FailoverID = f.ID()
-		attempt.WaitReason = ""
+		attempt.WaitReason = ft.Reason{}
 		attempt.Queued = false
 		switch {
 		case !p.View.Majority:
@@ -68,28 +66,28 @@ func (p *promoter) continueFailover(f ft.Failover, attempt *leader.Attempt) {
 	case refusal != nil:
 		p.endRefusedFailover(f, attempt, refusal)
 	case kind == ft.FailoverSwitchover && p.isLostLongEnough(f.From) && p.ranWithoutMetadata(f, attempt):
-		attempt.WaitReason = lostHostText(f.Pair, f.From, f.To)
-	case WhyTryNextReplica(p.Cluster, f) != "" && !p.TargetMayOpenSharedDisks(f):
+		attempt.WaitReason = reasons.AwaitsLastWrites.With(f.Pair, f.From, f.To)
+	case !WhyTryNextReplica(p.Cluster, f).IsZero() && !p.TargetMayOpenSharedDisks(f):
 		p.endAsFailed(f, attempt, WhyTryNextReplica(p.Cluster, f))
 	case p.mustAwaitTarget(f, attempt):
-		attempt.TargetLost, attempt.WaitReason = true, lostHostText(f.Pair, f.To, f.From)
+		attempt.TargetLost, attempt.WaitReason = true, reasons.AwaitsLastWrites.With(f.Pair, f.To, f.From)
 	case p.isLostLongEnough(f.To) && p.ReleasedSharedDisks(f): // a promoted target has paused its guest by now, so the old primary may continue
-		p.endAsFailed(f, attempt, fmt.Sprintf("%s is lost", f.To))
+		p.endAsFailed(f, attempt, reasons.FailoverHostLost.With(f.To))
 	case p.isLostLongEnough(f.To) && p.endedBeforeHandOver(f):
-		p.endAsFailed(f, attempt, fmt.Sprintf("%s is lost, and the guest has stopped on %s", f.To, f.From))
+		p.endAsFailed(f, attempt, reasons.TargetLostGuestStopped.With(f.To, f.From))
 	case kind == ft.FailoverSwitchover && p.isLostLongEnough(f.From): // an ordinary failover can then start the replica
-		p.endAsFailed(f, attempt, fmt.Sprintf("%s is lost", f.From))
+		p.endAsFailed(f, attempt, reasons.FailoverHostLost.With(f.From))
 	case kind == ft.FailoverSwitchover && p.vanishedAfterHandOver(f, attempt):
-		p.endAsFailed(f, attempt, fmt.Sprintf("the guest is no longer defined on %s", f.To))
+		p.endAsFailed(f, attempt, reasons.UndefinedOnTarget.With(f.To))
 	case kind == ft.FailoverSwitchover, kind == ft.FailoverDrill && attempt.LastAsked.IsZero() && !p.primaryPaused(f):
 		p.askToPause(f, attempt)
 	case p.considerGivingUp(f, attempt): // the failover is being abandoned, or the guest runs elsewhere
 	case AwaitsRepair(p.Cluster, f):
-		attempt.WaitReason = p.repairText(f)
-	case p.State.StartSlots[f.Pair].NotYet != "": // other guests must start first
+		attempt.WaitReason = reasons.FailoverAwaitsRepair.With(f.Domain, assess.WhyNeitherCanStart(p.View, f))
+	case !p.State.StartSlots[f.Pair].NotYet.IsZero(): // other guests must start first
 		attempt.WaitReason, attempt.Queued = p.State.StartSlots[f.Pair].NotYet, true
 	default:
-		attempt.WaitReason = cmp.Or(p.pausedWithoutMetadata(f), p.sharedDisksWaitText(f), attempt.WaitReason)
+		attempt.WaitReason = ft.FirstReason(p.pausedWithoutMetadata(f), p.whyAwaitsSharedDisks(f), attempt.WaitReason)
 		p.askToPromote(f, attempt)
 	}
 }
@@ -191,17 +189,16 @@ func (p *promoter) vanishedAfterHandOver(f ft.Failover, attempt *leader.Attempt)
 }
 
 // pausedWithoutMetadata returns instructions for the operator if the target's domain is paused and has no metadata, and
-// otherwise an empty string. The domain could be the guest or the replica's process, and its host promotes neither.
-func (p *promoter) pausedWithoutMetadata(f ft.Failover) string {
+// otherwise no reason. The domain could be the guest or the replica's process, and its host promotes neither.
+func (p *promoter) pausedWithoutMetadata(f ft.Failover) ft.Reason {
 	to := p.View.Host(f.To)
 	if !reported.HasReported(to) {
-		return ""
+		return ft.Reason{}
 	}
 	if g := to.Guest(f.UUID); g == nil || g.Pair != nil || g.State != ft.GuestPaused {
-		return ""
+		return ft.Reason{}
 	}
-	advice := fmt.Sprintf("Run virsh resume %[1]s there, or if that fails, virsh destroy %[1]s, which loses its memory", text.Shell(f.Domain))
-	return fmt.Sprintf("the failover of %s is blocked, because it is paused on %s without ftagent's metadata. %s", f.Domain, f.To, advice)
+	return reasons.TargetPausedWithoutMetadata.With(f.Domain, f.To)
 }
 
 // isStuck reports whether an agent has paused a primary, its own disk has failed, or its protection has been degraded for several seconds.
@@ -236,7 +233,7 @@ func (p *promoter) askToPromote(f ft.Failover, attempt *leader.Attempt) {
 func (p *promoter) askToPause(f ft.Failover, attempt *leader.Attempt) {
 	drill := f.Kind() == ft.FailoverDrill
 	if drill && !attempt.MaybeAsked && p.Ago(f.At) >= drillPauseTimeout {
-		p.endAsFailed(f, attempt, fmt.Sprintf("%s did not pause its guest within %v", f.From, drillPauseTimeout))
+		p.endAsFailed(f, attempt, reasons.DrillPauseTimedOut.With(f.From, drillPauseTimeout))
 		return
 	}
 	if p.Now.Sub(attempt.PauseAsked) < pauseResendInterval {
@@ -282,7 +279,7 @@ func (p *promoter) endAsSucceeded(f ft.Failover) {
 	if f.Kind() == ft.FailoverSwitchover && !arrivedWithoutReplica(p.View.Host(f.To), f) {
 		end = ft.EndSwapped
 	}
-	p.endFailover(f, end, "")
+	p.endFailover(f, end, ft.Reason{})
 }
 
 // arrivedWithoutReplica reports whether the guest of a switchover has written on the target before the source's disks became its
@@ -299,7 +296,7 @@ func arrivedWithoutReplica(to *ft.HostView, f ft.Failover) bool {
 // endAsFailed ends a failover whose target does not serve. The failover normally ends as failed, which outdates the target because it
 // may have been partly promoted. A drill whose target was never asked to serve ends as void, which outdates nothing. A
 // switchover also ends as void, because only its two hosts know where the guest is.
-func (p *promoter) endAsFailed(f ft.Failover, attempt *leader.Attempt, why string) {
+func (p *promoter) endAsFailed(f ft.Failover, attempt *leader.Attempt, why ft.Reason) {
 	end := ft.EndFailed
 	if kind := f.Kind(); kind == ft.FailoverSwitchover || kind == ft.FailoverDrill && !attempt.MaybeAsked {
 		end = ft.EndVoid
@@ -317,18 +314,18 @@ func (p *promoter) endRefusedFailover(f ft.Failover, attempt *leader.Attempt, re
 	f.Refused = refusal.Code
 	switch {
 	case refusal.Code == ft.RefusedWithdrawn:
-		p.endAsFailed(f, attempt, cmp.Or(attempt.Why, refusal.Detail, fmt.Sprintf("%s has withdrawn from the failover", f.To)))
+		p.endAsFailed(f, attempt, ft.FirstReason(attempt.Why, ft.Verbatim(refusal.Detail), reasons.TargetHasWithdrawn.With(f.To)))
 	case f.Kind() == ft.FailoverLastResort:
-		p.endFailover(f, ft.EndVoid, refusal.Detail)
+		p.endFailover(f, ft.EndVoid, ft.Verbatim(refusal.Detail))
 	default:
-		p.endAsFailed(f, attempt, refusal.Detail)
+		p.endAsFailed(f, attempt, ft.Verbatim(refusal.Detail))
 	}
 }
 
 // endFailover proposes the ledger entry with the result of a failover. A failover whose target was lost on the way does not
 // count as clean.
-func (p *promoter) endFailover(f ft.Failover, end ft.FailoverEnd, detail string) {
-	f = f.WithEnd(end, detail)
+func (p *promoter) endFailover(f ft.Failover, end ft.FailoverEnd, detail ft.Reason) {
+	f = f.WithEnd(end, detail.String())
 	f.Deleted = end == ft.EndPromoted && deletedDuring(p.Cluster, f)
 	f.Clean = f.Clean && !p.State.Attempt(p.State.Ledger.FailoverRecord(f.Pair)).TargetLost
 	p.Propose(ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: &f})

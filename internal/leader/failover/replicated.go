@@ -1,11 +1,11 @@
 package failover
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -40,9 +40,9 @@ func (p *promoter) continueReplicated(f ft.Failover, attempt *leader.Attempt) {
 	case refusal != nil:
 		p.endRefusedFailover(f, attempt, refusal)
 	case p.isLostLongEnough(f.To):
-		p.endAsFailed(f, attempt, fmt.Sprintf("%s is lost, too", f.To))
+		p.endAsFailed(f, attempt, reasons.TargetLostToo.With(f.To))
 	case !attempt.FirstAsked.IsZero() && p.Now.Sub(attempt.FirstAsked) >= promotionLimit:
-		p.endAsFailed(f, attempt, fmt.Sprintf("%s has not reported a result within %v", f.To, promotionLimit))
+		p.endAsFailed(f, attempt, reasons.PromotionTimedOut.With(f.To, promotionLimit))
 	default:
 		p.askToPromote(f, attempt)
 	}

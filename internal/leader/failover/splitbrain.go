@@ -2,12 +2,12 @@ package failover
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/round"
 )
@@ -70,7 +70,6 @@ func alarmSplitBrain(r *round.Round, uuid string, hosts []*ft.HostView) {
 	if slices.ContainsFunc(r.View.Alarms, func(o ft.Alarm) bool { return o.Code == ft.AlarmSplitBrain && o.Pair == alarm.Pair }) {
 		return
 	}
-	alarm.Text = fmt.Sprintf("%s (%s) is running on %s at the same time. Find out which one serves its clients, and stop the other",
-		hosts[0].Guest(uuid).Name, uuid, strings.Join(names, " and "))
+	alarm.Text = reasons.RunsOnSeveralHosts.With(hosts[0].Guest(uuid).Name, uuid, strings.Join(names, " and ")).String()
 	r.State.Alarms = append(r.State.Alarms, alarm)
 }

@@ -1,11 +1,10 @@
 package failover
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/hostloss"
@@ -39,21 +38,18 @@ func (d *Driver) RecordFailoverWaits() {
 				automatic = append(automatic, d.View.Snapshot.Called(pair))
 			}
 		}
-		fenceText := d.fenceProgressText(h.Host)
-		if len(automatic)+len(manual) == 0 && (len(h.Standbys) == 0 || fenceText == "") {
+		fencing := d.fenceProgress(h.Host)
+		if len(automatic)+len(manual) == 0 && (len(h.Standbys) == 0 || fencing.IsZero()) {
 			continue
 		}
-		var parts []string
-		if fenceText != "" {
-			parts = append(parts, fenceText)
-		}
-		if deadline := d.stopDeadlineText(h.Host); len(automatic)+len(manual) > 0 {
-			parts = append(parts, deadline+"then "+d.afterWaitText(automatic, manual))
+		parts := []ft.Reason{fencing}
+		if len(automatic)+len(manual) > 0 {
+			parts = append(parts, d.stopDeadline(h.Host), reasons.AfterTheWait.With(d.afterWait(automatic, manual)))
 		}
 		if len(h.Standbys) > 0 {
-			parts = append(parts, hostloss.JoinFirst(h.Standbys, leader.NamesInMessageMax)+" only when it is known to be off")
+			parts = append(parts, reasons.AwaitsKnownOff.With(hostloss.JoinFirst(h.Standbys, leader.NamesInMessageMax)))
 		}
-		d.State.Waiting = append(d.State.Waiting, leader.Waiting{Host: h.Host, Text: fmt.Sprintf("%s is lost, and its guests are waiting: %s", h.Host, strings.Join(parts, "; "))})
+		d.State.Waiting = append(d.State.Waiting, leader.Waiting{Host: h.Host, Text: reasons.GuestsOfLostHostWait.With(h.Host, ft.JoinReasons("; ", parts...))})
 	}
 }
 
@@ -61,7 +57,7 @@ func (d *Driver) RecordFailoverWaits() {
 // reason for each host.
 func (d *Driver) recordWaiting(a *assess.Assessment, verdict assess.Verdict) {
 	h := a.PrimaryHost()
-	if !verdict.Lost || verdict.Safe() || verdict.Changes != "" {
+	if !verdict.Lost || verdict.Safe() || !verdict.Changes.IsZero() {
 		return
 	}
 	alreadyRecorded := slices.ContainsFunc(d.State.Waiting, func(w leader.Waiting) bool { return w.Host == h })
@@ -69,58 +65,58 @@ func (d *Driver) recordWaiting(a *assess.Assessment, verdict assess.Verdict) {
 		return
 	}
 	if a.FailoverRecovery(verdict).Recovery != ft.RecoveryAutomatic {
-		d.State.Waiting = append(d.State.Waiting, leader.Waiting{Host: h, Text: fmt.Sprintf("%s is lost, and %s is not being failed over: %s", h, d.View.Snapshot.Called(a.PairName()), verdict.WhyUnsafe())})
+		d.State.Waiting = append(d.State.Waiting, leader.Waiting{Host: h, Text: reasons.NotBeingFailedOver.With(h, d.View.Snapshot.Called(a.PairName()), verdict.WhyUnsafe())})
 	}
 }
 
-// afterWaitText describes what happens after the wait. The guests in automatic will start without an operator, and those in
+// afterWait describes what happens after the wait. The guests in automatic will start without an operator, and those in
 // manual need one.
-func (d *Driver) afterWaitText(automatic, manual []string) string {
-	var all []string
+func (d *Driver) afterWait(automatic, manual []string) ft.Reason {
+	var byLeader, byOperator ft.Reason
 	if len(automatic) > 0 {
-		text := "other hosts will start " + hostloss.JoinFirst(automatic, leader.NamesInMessageMax)
-		if why := d.PauseText(); why != "" {
-			text += " when the pause is over: " + why
+		guests := hostloss.JoinFirst(automatic, leader.NamesInMessageMax)
+		byLeader = reasons.OtherHostsWillStart.With(guests)
+		if why := d.PauseText(); !why.IsZero() {
+			byLeader = reasons.StartsAfterPause.With(guests, why)
 		}
-		all = append(all, text)
 	}
 	if len(manual) > 0 {
-		all = append(all, "ftctl failover can start "+hostloss.JoinFirst(manual, leader.NamesInMessageMax)+" elsewhere")
+		byOperator = reasons.OperatorCanStart.With(hostloss.JoinFirst(manual, leader.NamesInMessageMax))
 	}
-	return strings.Join(all, ", and ")
+	return ft.JoinReasons(", and ", byLeader, byOperator)
 }
 
-// fenceProgressText describes the progress of fencing a host, or why it is not being fenced. It returns an empty string if there is
+// fenceProgress describes the progress of fencing a host, or why it is not being fenced. It returns no reason if there is
 // nothing to report, for example because the host has no fence device.
-func (d *Driver) fenceProgressText(h ft.HostID) string {
+func (d *Driver) fenceProgress(h ft.HostID) ft.Reason {
 	switchOff, settings := d.State.Ledger.Controls.SwitchOff(h), d.State.Settings.Failover
 	switch {
 	case switchOff != nil && switchOff.Detail != "":
-		return fmt.Sprintf("no fence device has been able to switch it off since %s (%s)", d.FormatTime(switchOff.At), switchOff.Detail)
+		return reasons.FencingKeepsFailing.With(d.FormatTime(switchOff.At), switchOff.Detail)
 	case switchOff != nil:
-		return "fencing has been in progress since " + d.FormatTime(switchOff.At)
+		return reasons.FencingUnderWay.With(d.FormatTime(switchOff.At))
 	case settings.Mode != leader.FailoverAuto || settings.HasFence == nil || !settings.HasFence(h):
-		return ""
-	case d.PauseText() != "":
-		return "it is not switched off while moves are paused"
+		return ft.Reason{}
+	case !d.PauseText().IsZero():
+		return reasons.FencingPaused.With()
 	case d.State.Brake != nil:
-		return "it is not switched off, because many hosts were lost at once: " + d.State.Brake.Text
+		return reasons.FencingBraked.With(d.State.Brake.Text)
 	case d.fencer.TooManyOff():
-		return "it is not switched off, because auto.brake_share allows no more hosts to be off"
+		return reasons.FencingAtLimit.With()
 	}
-	return ""
+	return ft.Reason{}
 }
 
-// stopDeadlineText describes by when the host's agent or watchdog will have stopped its guests. It returns an empty string if that time
+// stopDeadline describes by when the host's agent or watchdog will have stopped its guests. It returns no reason if that time
 // has passed.
-func (d *Driver) stopDeadlineText(h ft.HostID) string {
+func (d *Driver) stopDeadline(h ft.HostID) ft.Reason {
 	remaining := d.State.LostAfter(d.View, h) - d.State.SilenceOf(d.Now, d.View, h)
 	until := d.FormatTime(d.Now.Add(remaining))
 	switch hv := d.View.Host(h); {
 	case remaining <= 0:
-		return ""
+		return ft.Reason{}
 	case hv != nil && hv.ResetAfter > 0:
-		return "its watchdog will have reset it by " + until + "; "
+		return reasons.AwaitsWatchdogReset.With(until)
 	}
-	return "its agent will have paused them by " + until + ", if it is still running; "
+	return reasons.AwaitsAgentPause.With(until)
 }

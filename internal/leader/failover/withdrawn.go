@@ -1,8 +1,6 @@
 package failover
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -17,12 +15,7 @@ func HasWithdrawn(v *ft.View, h ft.HostID, uuid string) bool {
 // AwaitsRepair reports whether both hosts of a failover have tried and failed to start the guest. The leader then does not ask
 // the target again until an operator requests a start.
 func AwaitsRepair(c *assess.Cluster, f ft.Failover) bool {
-	return assess.WhyNeitherCanStart(c.View, f) != "" && c.State.Replies.ForFailover(f).Failures > 0
-}
-
-// repairText is the alarm for a failover that awaits a repair.
-func (p *promoter) repairText(f ft.Failover) string {
-	return fmt.Sprintf("%s is down, because %s. Repair either host, and run %s", f.Domain, assess.WhyNeitherCanStart(p.View, f), StartCommand(f.Domain))
+	return !assess.WhyNeitherCanStart(c.View, f).IsZero() && c.State.Replies.ForFailover(f).Failures > 0
 }
 
 // StartCommand returns the ftctl command that starts a guest.

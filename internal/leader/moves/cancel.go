@@ -1,9 +1,8 @@
 package moves
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/retry"
@@ -38,7 +37,7 @@ func (x *Executor) closeUnsentOrder(m ft.Move, source *ft.HostView, id string) b
 	if !x.Run.Cancelled(m.ID) || !x.cannotArrive(source, id) {
 		return false
 	}
-	x.proposeResult(m, ft.MoveFailed, retry.CodeCancelled, fmt.Sprintf("%s, before its order was sent", round.CancellationText(x.Run.Cancel)))
+	x.proposeResult(m, ft.MoveFailed, retry.CodeCancelled, reasons.CancelledBeforeOrder.With(round.CancellationText(x.Run.Cancel)))
 	return true
 }
 

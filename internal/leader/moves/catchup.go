@@ -1,14 +1,13 @@
 package moves
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
-	"ftagent/internal/leader/replicas"
 	"ftagent/internal/leader/reported"
 )
 
@@ -83,48 +82,48 @@ func (x *Executor) startEach(indexes ...int) {
 	}
 }
 
-// whyObsolete returns why a waiting move of a mirrored guest should be dropped in favour of a better move, or an empty string. A
+// whyObsolete returns why a waiting move of a mirrored guest should be dropped in favour of a better move, or no reason. A
 // guest has only one move at a time and a move may wait for hours, so an obsolete move could delay the guest's repair.
-func (x *Executor) whyObsolete(m ft.Move) string {
+func (x *Executor) whyObsolete(m ft.Move) ft.Reason {
 	if m.Kind == ft.KindProtect && m.To == x.repairer.LastCompleteReplica(m.Pair) {
-		return replicas.OverwriteRefusalText(m.Domain, m.To)
+		return reasons.WouldOverwriteLastReplica.With(m.To, m.Domain)
 	}
 	repair := x.State.Repairs[m.Pair]
 	if !repair.NeedsSecondary {
-		return ""
+		return ft.Reason{}
 	}
 	switch p := x.PairNow(m.Pair); {
 	case p == nil || reported.MissingSecondaries(p) <= 0 || !p.Mechanism.Has(ft.DiskReplica):
-	case x.whyReplan(m) != "":
+	case !x.whyReplan(m).IsZero():
 		return x.whyReplan(m)
 	// A move with both a source and a destination relocates an existing replica.
 	case m.From != "" && m.To != "" && p.HasSecondaryOn(m.From):
-		if repair.NoHostReason == "" && x.needs.CanTakeReplicaBack(p.Former, repair) {
-			return fmt.Sprintf("%s must first resync its replica on %s", m.Domain, p.Former)
+		if repair.NoHostReason.IsZero() && x.needs.CanTakeReplicaBack(p.Former, repair) {
+			return reasons.MustResyncFirst.With(m.Domain, p.Former)
 		}
 	case m.From != "" && m.To != "":
-		return m.Domain + " has lost the replica that was to be moved"
+		return reasons.ReplicaToMoveLost.With(m.Domain)
 	case m.Auto && !slices.Contains(p.Formers(), m.To) && x.formerIsBack(p, repair):
-		return string(p.Former) + " is online again, and has its old images"
+		return reasons.OldImagesOnline.With(p.Former)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // whyReplan returns what has happened to a guest since the move was planned, if the guest needs a new plan at once. Otherwise
-// it returns an empty string. It applies only to a guest with several replicas; Pair.Replicas is zero for all others.
-func (x *Executor) whyReplan(m ft.Move) string {
+// it returns no reason. It applies only to a guest with several replicas; Pair.Replicas is zero for all others.
+func (x *Executor) whyReplan(m ft.Move) ft.Reason {
 	p, planned := x.PairNow(m.Pair), x.PairOfRun(m.Pair)
 	if p == nil || planned == nil {
-		return ""
+		return ft.Reason{}
 	}
 	switch {
 	case p.Replicas == 0 || p.Primary == nil:
 	case !reported.SameInstance(p.Primary, planned.Primary):
-		return fmt.Sprintf("%s is now running on %s", m.Domain, p.Primary.Host)
+		return reasons.NowRunsElsewhere.With(m.Domain, p.Primary.Host)
 	case m.Kind == ft.KindProtect && len(p.Secondaries) == 0 && len(planned.Secondaries) > 0:
-		return m.Domain + " has lost its other replicas, which may catch up sooner"
+		return reasons.OtherReplicasLost.With(m.Domain)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // formerIsBack reports whether the host with a guest's old images was offline and is online again.

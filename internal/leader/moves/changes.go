@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/movecapacity"
 )
 
@@ -14,14 +15,15 @@ const changesMax = 10
 // Changes lists the assumptions of a plan that have stopped being true, one per line, each with the moves that it prevents.
 // pairs are the protected guests as they were when the plan was made, and v is the cluster as it is now. If the list is empty,
 // the plan may start. The list is always empty if nothing has changed since the plan was made.
-func Changes(v *ft.View, plan ft.Plan, pairs []ft.Pair) []string {
-	var reasons []string
-	moves := map[string][]string{} // the prevented moves, by reason
-	add := func(m ft.Move, why string) {
-		if moves[why] == nil {
-			reasons = append(reasons, why)
+func Changes(v *ft.View, plan ft.Plan, pairs []ft.Pair) []ft.Reason {
+	var changes []ft.Reason
+	moves := map[string][]string{} // the prevented moves, by the text of the change
+	add := func(m ft.Move, why ft.Reason) {
+		key := why.String()
+		if moves[key] == nil {
+			changes = append(changes, why)
 		}
-		moves[why] = append(moves[why], fmt.Sprintf("%d (%v)", m.ID, m))
+		moves[key] = append(moves[key], fmt.Sprintf("%d (%v)", m.ID, m))
 	}
 	isChecked := map[string]bool{}
 	capacity := movecapacity.NewAccount(v)
@@ -31,7 +33,7 @@ func Changes(v *ft.View, plan ft.Plan, pairs []ft.Pair) []string {
 		}
 		isChecked[m.Pair] = true
 		planned := ft.PairByName(pairs, m.Pair)
-		if _, why := CheckMove(v, planned, m); why != "" {
+		if _, why := CheckMove(v, planned, m); !why.IsZero() {
 			add(m, why)
 			continue
 		}
@@ -40,20 +42,20 @@ func Changes(v *ft.View, plan ft.Plan, pairs []ft.Pair) []string {
 		}
 		// Moves that wait for nothing may all run at the same time.
 		if short := capacity.Missing(planned, m.To); short != "" {
-			add(m, fmt.Sprintf("%s has too little free capacity: %s", m.To, short))
+			add(m, reasons.DestinationFull.With(m.To, short))
 			continue
 		}
 		capacity.Take(planned, m.To)
 	}
-	for i, why := range reasons {
-		noun := "move"
-		if len(moves[why]) > 1 {
-			noun = "moves"
+	for i, why := range changes {
+		if prevented := moves[why.String()]; len(prevented) == 1 {
+			changes[i] = reasons.PreventsMove.With(why, prevented[0])
+		} else {
+			changes[i] = reasons.PreventsMoves.With(why, strings.Join(prevented, ", "))
 		}
-		reasons[i] = fmt.Sprintf("%s: %s %s", why, noun, strings.Join(moves[why], ", "))
 	}
-	if n := len(reasons); n > changesMax {
-		reasons = append(reasons[:changesMax:changesMax], fmt.Sprintf("and %d more", n-changesMax))
+	if n := len(changes); n > changesMax {
+		changes = append(changes[:changesMax:changesMax], reasons.MoreChanges.With(n-changesMax))
 	}
-	return reasons
+	return changes
 }

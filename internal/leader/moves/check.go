@@ -2,10 +2,10 @@ package moves
 
 import (
 	"fmt"
-	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/replicas"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/retry"
@@ -21,26 +21,23 @@ import (
 // CheckPlan returns nil if a plan can still be started, or else an error that lists everything that
 // has changed and prevents it.
 func CheckPlan(v *ft.View, plan ft.Plan, pairs []ft.Pair) error {
-	if v.Unsettled != "" {
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseUnsettled, Text: "the view is not settled: " + v.Unsettled, Hint: "try again in a moment; ftctl status shows what is missing"}
+	if !v.Unsettled.IsZero() {
+		return reasons.PlanAwaitsView.With(v.Unsettled).Fault(ft.FaultRefused).WithCause(ft.CauseUnsettled)
 	}
 	changes := Changes(v, plan, pairs)
 	if len(changes) == 0 {
 		return nil
 	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, Cause: ft.CauseStalePlan, Text: fmt.Sprintf("plan %s is stale:\n  %s", plan.ID, strings.Join(changes, "\n  ")),
-		Hint: "create a new plan: ftctl rebalance",
-	}
+	return reasons.PlanStale.With(plan.ID, ft.JoinReasons("\n  ", changes...)).Fault(ft.FaultRefused).WithCause(ft.CauseStalePlan)
 }
 
 // CheckMove checks a move against the current view. It returns a refusal code and a reason if the move must not start now, and
-// empty strings if it may. planned is the pair as it was when the plan was made.
-func CheckMove(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
+// zero values if it may. planned is the pair as it was when the plan was made.
+func CheckMove(v *ft.View, planned *ft.Pair, m ft.Move) (code string, why ft.Reason) {
 	if m.Unpaired {
 		if m.Group != "" && planned != nil {
 			if g := v.Snapshot.GroupOf(planned.FirstSecondary().UUID); g == nil || g.Name != m.Group {
-				return ft.RefusedNotHere, fmt.Sprintf("%s is no longer in group %s", m.Domain, m.Group)
+				return ft.RefusedNotHere, reasons.LeftGroup.With(m.Domain, m.Group)
 			}
 		}
 		return checkUnpaired(v, planned, m)
@@ -49,101 +46,101 @@ func CheckMove(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
 	to := reported.HostByName(v, m.To)
 	switch {
 	case planned == nil || pair == nil:
-		return ft.RefusedNotHere, fmt.Sprintf("%s is no longer protected", m.Pair)
+		return ft.RefusedNotHere, reasons.NoLongerProtected.With(m.Pair)
 	case pair.Conflict != "":
-		return retry.CodeConflict, fmt.Sprintf("%s is in conflict, because %s", m.Pair, pair.Conflict)
+		return retry.CodeConflict, reasons.MoveInConflict.With(m.Pair, pair.Conflict)
 	case pair.Mechanism.IsMirroredOrCOLO() && !reported.SameInstance(pair.Primary, planned.Primary):
-		return ft.RefusedPrimary, fmt.Sprintf("%s has moved since the plan was made", phrase.PrimaryOf(pair))
+		return ft.RefusedPrimary, reasons.MovedSincePlan.With(phrase.PrimaryOf(pair))
 	case pair.Off != nil && planned.Off == nil: // a move planned for a shut-off guest also works if it runs, but not the reverse
-		return ft.RefusedNotHere, fmt.Sprintf("%s was stopped after the plan was made", pair.Called())
+		return ft.RefusedNotHere, reasons.StoppedSincePlan.With(pair.Called())
 	case m.Kind == ft.KindShrink:
 		return replicas.CheckShrink(v, pair, m)
 	case m.Kind == ft.KindProtect && reported.MissingSecondaries(pair) <= 0:
-		return ft.RefusedNotHere, fmt.Sprintf("%s already has a %s, on %s", m.Pair, phrase.Secondary(pair.Mechanism), pair.FirstSecondary().Host)
+		return ft.RefusedNotHere, reasons.HasSecondaryAlready.With(m.Pair, phrase.Secondary(pair.Mechanism), pair.FirstSecondary().Host)
 	case m.Kind == ft.KindProtect:
 		return checkNewSecondary(v, *pair, m)
 	case len(pair.Secondaries) == 0:
-		return ft.RefusedNotHere, fmt.Sprintf("%s has no running %s", m.Pair, phrase.Secondary(pair.Mechanism))
+		return ft.RefusedNotHere, reasons.NoSecondaryToMove.With(m.Pair, phrase.Secondary(pair.Mechanism))
 	case !pair.HasSecondaryOn(m.From) || pair.FirstSecondary().UUID != planned.FirstSecondary().UUID:
-		return ft.RefusedNotHere, fmt.Sprintf("%s is on %s, not on %s as planned", pair.FirstSecondary().Domain, pair.FirstSecondary().Host, m.From)
+		return ft.RefusedNotHere, reasons.NotWherePlanned.With(pair.FirstSecondary().Domain, pair.FirstSecondary().Host, m.From)
 	case pair.Primary == nil:
-		return ft.RefusedPrimary, fmt.Sprintf("%s was not found on any host", phrase.PrimaryOf(pair))
+		return ft.RefusedPrimary, reasons.PrimaryOnNoHost.With(phrase.PrimaryOf(pair))
 	case pair.Pinned:
-		return retry.CodePinned, fmt.Sprintf("%s is pinned", m.Pair)
+		return retry.CodePinned, reasons.PinnedSincePlan.With(m.Pair)
 	case reported.StateOf(v, pair.Primary.Host) != ft.StateAlive:
 		// The secondary may be the only remaining copy of the guest, so it must not be touched.
-		return ft.RefusedPrimary, fmt.Sprintf("%s, where %s runs, is %v", pair.Primary.Host, phrase.PrimaryOf(pair), reported.StateOf(v, pair.Primary.Host))
+		return ft.RefusedPrimary, reasons.MoveHostNotAlive.With(pair.Primary.Host, phrase.PrimaryOf(pair), reported.StateOf(v, pair.Primary.Host))
 	case m.Kind == ft.KindUnprotect:
-		return "", ""
+		return "", ft.Reason{}
 	case reported.StateOf(v, m.From) != ft.StateAlive:
-		return retry.CodeHostDown, fmt.Sprintf("%s, where %s runs, is %v", m.From, m.Domain, reported.StateOf(v, m.From))
+		return retry.CodeHostDown, reasons.MoveHostNotAlive.With(m.From, m.Domain, reported.StateOf(v, m.From))
 	}
 	return checkDestination(v, to, *pair, m)
 }
 
 // checkUnpaired checks the live migration of a guest that is moved on its own instead of as a secondary. The results are as for
 // CheckMove.
-func checkUnpaired(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
+func checkUnpaired(v *ft.View, planned *ft.Pair, m ft.Move) (code string, why ft.Reason) {
 	from, to := v.Host(m.From), reported.HostByName(v, m.To)
 	if planned == nil || len(planned.Secondaries) == 0 || from == nil {
-		return ft.RefusedNotHere, fmt.Sprintf("%s or %s no longer exists", m.Domain, m.From)
+		return ft.RefusedNotHere, reasons.GuestOrSourceGone.With(m.Domain, m.From)
 	}
 	g, whyClosed := from.Guest(planned.FirstSecondary().UUID), reported.WhyClosed(to, m.To)
 	switch {
 	case from.State != ft.StateAlive:
-		return retry.CodeHostDown, fmt.Sprintf("%s, where %s runs, is %v", m.From, m.Domain, from.State)
+		return retry.CodeHostDown, reasons.MoveHostNotAlive.With(m.From, m.Domain, from.State)
 	case g == nil || g.State != ft.GuestRunning:
-		return ft.RefusedNotHere, fmt.Sprintf("%s is not running on %s", m.Domain, m.From)
+		return ft.RefusedNotHere, reasons.NotRunningOnSource.With(m.Domain, m.From)
 	case m.Primary == "" && g.Pair != nil || g.PairError != "":
-		return ft.RefusedNotSecondary, fmt.Sprintf("%s is protected now", m.Domain)
-	case whyClosed != "":
+		return ft.RefusedNotSecondary, reasons.ProtectedSincePlan.With(m.Domain)
+	case !whyClosed.IsZero():
 		return ft.RefusedDestination, whyClosed
 	}
 	if m.Primary != "" { // the guest is the primary of the replicated pair with this name
 		return checkPrimary(v, to, m)
 	}
-	return "", ""
+	return "", ft.Reason{}
 }
 
 // checkPrimary checks the live migration of a replicated pair's primary away from a host that is to be maintained. The
 // destination must be in another fault domain than the secondary.
-func checkPrimary(v *ft.View, to *ft.Host, m ft.Move) (code, why string) {
+func checkPrimary(v *ft.View, to *ft.Host, m ft.Move) (code string, why ft.Reason) {
 	p := ft.PairByName(v.Snapshot.Pairs, m.Primary)
 	hasMovablePrimary := p != nil && !p.Mechanism.IsMirroredOrCOLO() && p.Primary != nil
 	switch {
 	case !hasMovablePrimary || p.Primary.Host != m.From || p.Primary.Domain != m.Domain:
-		return ft.RefusedNotHere, fmt.Sprintf("%s on %s is no longer the primary of %s", m.Domain, m.From, m.Primary)
+		return ft.RefusedNotHere, reasons.NoLongerPrimary.With(m.Domain, m.From, m.Primary)
 	case p.Conflict != "":
-		return retry.CodeConflict, fmt.Sprintf("%s is in conflict, because %s", m.Primary, p.Conflict)
+		return retry.CodeConflict, reasons.MoveInConflict.With(m.Primary, p.Conflict)
 	case len(p.Secondaries) == 0:
-		return "", ""
+		return "", ft.Reason{}
 	}
 	other := reported.HostByName(v, p.FirstSecondary().Host)
 	if other == nil || other.Name == to.Name {
-		return ft.RefusedFaultDomain, fmt.Sprintf("%s has the secondary of %s", m.To, m.Primary)
+		return ft.RefusedFaultDomain, reasons.DestinationHasSecondary.With(m.To, m.Primary)
 	}
 	if !planner.AreApart(v.Snapshot.Policy, p, to, other) {
-		return ft.RefusedFaultDomain, fmt.Sprintf("%s is not in a different fault domain from %s, where the secondary of %s is", m.To, other.Name, m.Primary)
+		return ft.RefusedFaultDomain, reasons.DestinationNearSecondary.With(m.To, other.Name, m.Primary)
 	}
-	return "", ""
+	return "", ft.Reason{}
 }
 
 // checkDestination checks that the destination of a move may receive the pair's secondary.
-func checkDestination(v *ft.View, to *ft.Host, pair ft.Pair, m ft.Move) (code, why string) {
-	if why := reported.WhyClosed(to, m.To); why != "" {
+func checkDestination(v *ft.View, to *ft.Host, pair ft.Pair, m ft.Move) (code string, why ft.Reason) {
+	if why := reported.WhyClosed(to, m.To); !why.IsZero() {
 		return ft.RefusedDestination, why
 	}
 	if !pair.AllowedHosts.Permits(to) {
-		return ft.RefusedDestination, fmt.Sprintf("%s is not among the allowed hosts of %s", m.To, pair.Called())
+		return ft.RefusedDestination, reasons.DestinationNotAllowed.With(m.To, pair.Called())
 	}
 	if err := stale.CheckNoUniqueCopy(v, pair.Primary.UUID, m.To); err != nil {
-		return ft.RefusedDestination, err.Error()
+		return ft.RefusedDestination, ft.ReasonOf(err)
 	}
 	if refusal := reported.CheckUpgraded(v, &pair, m.To); refusal != nil {
-		return refusal.Code, refusal.Detail
+		return refusal.Code, ft.Verbatim(refusal.Detail)
 	}
 	if m.To == m.From || m.To == pair.Primary.Host || pair.HasSecondaryOn(m.To) {
-		return ft.RefusedFaultDomain, fmt.Sprintf("%s already has %s, or its replica", m.To, m.Pair)
+		return ft.RefusedFaultDomain, reasons.DestinationHasGuest.With(m.To, m.Pair)
 	}
 	return checkDomain(v, pair, m)
 }
@@ -178,16 +175,16 @@ func Replaced(v *ft.View, p *ft.Pair, newHost ft.HostID) (replaced ft.HostID) {
 }
 
 // checkNewSecondary checks a move that creates a pair's first secondary, or replaces a lost one.
-func checkNewSecondary(v *ft.View, pair ft.Pair, m ft.Move) (code, why string) {
+func checkNewSecondary(v *ft.View, pair ft.Pair, m ft.Move) (code string, why ft.Reason) {
 	if s := reported.StateOf(v, pair.Primary.Host); s != ft.StateAlive {
-		return ft.RefusedPrimary, fmt.Sprintf("%s, where %s runs, is %v", pair.Primary.Host, phrase.PrimaryOf(&pair), s)
+		return ft.RefusedPrimary, reasons.MoveHostNotAlive.With(pair.Primary.Host, phrase.PrimaryOf(&pair), s)
 	}
 	return checkDestination(v, reported.HostByName(v, m.To), pair, m)
 }
 
 // checkDomain checks that a move's destination is in an acceptable fault domain. An intermediate move (ft.KindRelay) may stay
 // within the primary's fault domain if the secondary is already there.
-func checkDomain(v *ft.View, pair ft.Pair, m ft.Move) (code, why string) {
+func checkDomain(v *ft.View, pair ft.Pair, m ft.Move) (code string, why ft.Reason) {
 	level, keys := pair.Level(v.Snapshot.Policy), pair.Keys(v.Snapshot.Policy)
 	primary := reported.HostByName(v, pair.Primary.Host)
 	from := reported.HostByName(v, m.From)
@@ -202,22 +199,22 @@ func checkDomain(v *ft.View, pair ft.Pair, m ft.Move) (code, why string) {
 	}
 	standing, what := standingOf(to)
 	if standing != ft.StandingUnknown && pair.Allows(m, apartFromGuest(v, &pair)) {
-		return "", ""
+		return "", ft.Reason{}
 	}
 	switch standing {
 	case ft.StandingApart:
-		return ft.RefusedFaultDomain, fmt.Sprintf("%s already has a replica of %s", m.To, pair.Called())
+		return ft.RefusedFaultDomain, reasons.DestinationHasReplica.With(m.To, pair.Called())
 	case ft.StandingUnknown:
 		if to.CompareDomains(*primary, level) == ft.StandingUnknown {
 			what = level.String()
 		}
-		return ft.RefusedDestination, fmt.Sprintf("%s or %s is missing a label, so they may be in the same %s", m.To, pair.Primary.Host, what)
+		return ft.RefusedDestination, reasons.DestinationMayBeNear.With(m.To, pair.Primary.Host, what)
 	case ft.StandingTogether:
 		if m.Kind == ft.KindRelay && from != nil {
 			if before, _ := standingOf(from); before == ft.StandingTogether {
-				return "", ""
+				return "", ft.Reason{}
 			}
 		}
 	}
-	return ft.RefusedFaultDomain, fmt.Sprintf("%s is in %s, and so is %s", m.To, what, phrase.PrimaryOf(&pair))
+	return ft.RefusedFaultDomain, reasons.DestinationNearGuest.With(m.To, what, phrase.PrimaryOf(&pair))
 }

@@ -1,10 +1,11 @@
 package moves
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/retry"
 	"ftagent/internal/planner"
@@ -15,7 +16,7 @@ import (
 
 // failAttempt closes an attempt that has left the guest where it was. The move is retried later, or given
 // up.
-func (x *Executor) failAttempt(m ft.Move, progress ft.MoveRun, code, detail string) {
+func (x *Executor) failAttempt(m ft.Move, progress ft.MoveRun, code string, detail ft.Reason) {
 	switch {
 	case !retry.OptionsOf(code).CanRepeat || x.Run.Cancel != nil || m.Auto: // a repair is retried according to its RepairState, so the run can end
 		x.proposeResult(m, ft.MoveFailed, code, detail)
@@ -24,7 +25,7 @@ func (x *Executor) failAttempt(m ft.Move, progress ft.MoveRun, code, detail stri
 	case progress.Attempt == 1:
 		x.proposeResult(m, ft.MoveFailed, code, detail)
 	default:
-		x.proposeResult(m, ft.MoveFailed, code, fmt.Sprintf("gave up after %d attempts; %s", progress.Attempt, detail))
+		x.proposeResult(m, ft.MoveFailed, code, reasons.AttemptsUsedUp.With(progress.Attempt, detail))
 	}
 }
 
@@ -44,7 +45,7 @@ func (x *Executor) inBackoff(progress ft.MoveRun) bool {
 
 // endForbiddenMove ends a move that must not start any more: as skipped, or as failed if it was attempted
 // before.
-func (x *Executor) endForbiddenMove(m ft.Move, progress ft.MoveRun, code, why string) {
+func (x *Executor) endForbiddenMove(m ft.Move, progress ft.MoveRun, code string, why ft.Reason) {
 	if progress.Attempt == 0 {
 		if x.isUnneeded(m, code) {
 			code = ft.CodeUnneeded
@@ -52,11 +53,7 @@ func (x *Executor) endForbiddenMove(m ft.Move, progress ft.MoveRun, code, why st
 		x.proposeResult(m, ft.MoveSkipped, code, why)
 		return
 	}
-	times := "attempts"
-	if progress.Attempt == 1 {
-		times = "attempt"
-	}
-	x.proposeResult(m, ft.MoveFailed, code, fmt.Sprintf("gave up after %d %s (%s); %s", progress.Attempt, times, progress.Code, why))
+	x.proposeResult(m, ft.MoveFailed, code, reasons.RetryForbidden.With(phrase.Count(progress.Attempt, "attempt"), progress.Code, why))
 }
 
 // isUnneeded reports whether a move that is skipped with the given code leaves nothing undone. That is so only for a move that the

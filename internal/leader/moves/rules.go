@@ -1,11 +1,11 @@
 package moves
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 )
 
@@ -13,10 +13,10 @@ import (
 // (anti-affinity) or in the same one (affinity). Depending on its scope, it applies to their primaries instead, or to both. Its
 // members are the names of pairs, or patterns for them.
 
-// checkRules returns a message if the move m would violate a placement rule more than before, and otherwise an empty string. It
+// checkRules returns a reason if the move m would violate a placement rule more than before. It
 // uses the planner's criteria: an anti-affinity rule gets worse with more other members in the fault domain, and an affinity
 // rule with fewer. For anti-affinity, the members that are being moved by one of inProgress also count at their destination.
-func checkRules(v *ft.View, inProgress []ft.Move, m ft.Move) string {
+func checkRules(v *ft.View, inProgress []ft.Move, m ft.Move) ft.Reason {
 	for _, r := range v.Snapshot.Rules {
 		if m.Kind == ft.KindShrink || r.Scope == ft.ScopePrimary || !slices.Contains(r.Members, m.Pair) {
 			continue
@@ -33,7 +33,7 @@ func checkRules(v *ft.View, inProgress []ft.Move, m ft.Move) string {
 			continue
 		}
 		if source != "" && dest == "" && len(r.Members) > 1 {
-			return fmt.Sprintf("%s is missing a label that rule %s needs", m.To, r.Name)
+			return reasons.RuleNeedsLabel.With(m.To, r.Name)
 		}
 		atSource, atDest := 0, 0
 		count := func(h ft.HostID) {
@@ -60,8 +60,8 @@ func checkRules(v *ft.View, inProgress []ft.Move, m ft.Move) string {
 		getsCloser := r.Type == ft.RuleAntiAffinity && atDest > atSource
 		getsFarther := r.Type == ft.RuleAffinity && atDest < atSource
 		if getsCloser || getsFarther {
-			return fmt.Sprintf("rule %s (%v) would be violated more than it is now", r.Name, r.Type)
+			return reasons.MoveViolatesRule.With(r.Name, r.Type)
 		}
 	}
-	return ""
+	return ft.Reason{}
 }

@@ -53,7 +53,7 @@ func (x *Executor) AdvanceRun() {
 }
 
 // proposeResult proposes the outcome of an attempt at a move, and updates the guest's repair state and replica request.
-func (x *Executor) proposeResult(m ft.Move, phase ft.MovePhase, code, detail string) {
+func (x *Executor) proposeResult(m ft.Move, phase ft.MovePhase, code string, detail ft.Reason) {
 	if x.closedMoves == nil {
 		x.closedMoves = map[int]ft.MoveRun{}
 	}
@@ -62,7 +62,7 @@ func (x *Executor) proposeResult(m ft.Move, phase ft.MovePhase, code, detail str
 		x.State.LastDone[m.Pair] = leader.DoneMove{Move: m, Ended: x.Now}
 	}
 	switch failed := phase == ft.MoveFailed || phase == ft.MoveSkipped; {
-	case m.Kind == ft.KindProtect && failed && x.whyReplan(m) == "":
+	case m.Kind == ft.KindProtect && failed && x.whyReplan(m).IsZero():
 		x.repairer.RecordFailure(m, phase, code, detail)
 	case m.Kind == ft.KindProtect && phase == ft.MoveDone:
 		x.repairer.RecordSuccess(m)
@@ -72,7 +72,7 @@ func (x *Executor) proposeResult(m ft.Move, phase ft.MovePhase, code, detail str
 	delete(x.State.Blocked, m.ID)
 	delete(x.State.DoubtSince, m.ID)
 	delete(x.State.RetryAt, m.ID)
-	x.ProposeForRun(ledger.Entry{Kind: ledger.EntryResult, Move: m.ID, Phase: phase, Code: code, Detail: detail, UnprotectedMS: x.unprotectedMS})
+	x.ProposeForRun(ledger.Entry{Kind: ledger.EntryResult, Move: m.ID, Phase: phase, Code: code, Detail: detail.String(), UnprotectedMS: x.unprotectedMS})
 	if m.Kind == ft.KindProtect && phase.Ended() {
 		x.repairer.RecordAttemptInRequest(m, phase, code, detail)
 	}
@@ -119,7 +119,7 @@ func (x *Executor) endRunIfFinished() {
 // reachedCompliance returns the compliance at the end of the running plan. A plan can be cancelled while reports are missing, and
 // the last recorded compliance is then more accurate than the view.
 func (x *Executor) reachedCompliance() ft.Compliance {
-	if samples := x.State.Ledger.Compliance.Samples; x.View.Unsettled != "" && len(samples) > 0 {
+	if samples := x.State.Ledger.Compliance.Samples; !x.View.Unsettled.IsZero() && len(samples) > 0 {
 		return samples[len(samples)-1].Compliance
 	}
 	return x.PlacementTable().Compliance()

@@ -1,11 +1,11 @@
 package moves
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/retry"
@@ -50,26 +50,26 @@ func (x *Executor) settleMove(m ft.Move, progress ft.MoveRun) {
 	switch {
 	case reports.onBothHosts(): // in transit, or a conflict, for which the view raises an alarm
 	case atDest && (reports.orderEnded() || reportedSinceOrder):
-		x.proposeResult(m, ft.MoveDone, "", "")
+		x.proposeResult(m, ft.MoveDone, "", ft.Reason{})
 	case atDest && sourceDead:
-		x.proposeResult(m, ft.MoveDone, "", fmt.Sprintf("%s died after the switchover", m.From))
+		x.proposeResult(m, ft.MoveDone, "", reasons.DiedAfterSwitchover.With(m.From))
 	case reports.sourceSawItLeave() && destDead:
-		x.proposeResult(m, ft.MoveDone, "", fmt.Sprintf("%s died after the switchover", m.To))
+		x.proposeResult(m, ft.MoveDone, "", reasons.DiedAfterSwitchover.With(m.To))
 	case reports.sourceSawItLeave() && reports.destCannotList(): // libvirt may stay unresponsive for long, and other plans must not wait for it
-		x.proposeResult(m, ft.MoveDone, "", fmt.Sprintf("it has left %s; libvirt on %s has not responded since then", m.From, m.To))
+		x.proposeResult(m, ft.MoveDone, "", reasons.LeftForSilentLibvirt.With(m.From, m.To))
 	case reports.failedAndStayed():
-		x.failAttempt(m, progress, orderStatus.Code, orderStatus.Detail)
+		x.failAttempt(m, progress, orderStatus.Code, ft.Verbatim(orderStatus.Detail))
 	case reports.lostWithSource() && (sourceIsUnknown || x.longDead(source, dest)):
-		x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, fmt.Sprintf("%s died before the switchover", m.From))
+		x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, reasons.DiedBeforeSwitchover.With(m.From))
 	case x.bothHostsForgotten(source, dest, m):
-		x.proposeResult(m, ft.MoveFailed, retry.CodeForgotten, fmt.Sprintf("abandoned, because %s and %s are permanently lost; the result is unknown", m.From, m.To))
+		x.proposeResult(m, ft.MoveFailed, retry.CodeForgotten, reasons.MoveHostsForgotten.With(m.From, m.To))
 	case reports.undecidedAtSource() && destDead && x.IsForgotten(m.To):
-		x.proposeResult(m, ft.MoveFailed, retry.CodeForgotten, fmt.Sprintf("abandoned, because it is running on %s, and %s is permanently lost", m.From, m.To))
+		x.proposeResult(m, ft.MoveFailed, retry.CodeForgotten, reasons.DestinationForgotten.With(m.From, m.To))
 	case reports.orderIs(ft.OrderChecking), reports.orderIs(ft.OrderMigrating):
 		x.abortOrderIfCancelled(m, source, id)
 	case reports.orderIs(ft.OrderFailed) && reports.goneFromSource() && reports.absentFromDest():
 		// An administrator has moved the guest to a third host, or stopped it.
-		x.proposeResult(m, ft.MoveFailed, orderStatus.Code, orderStatus.Detail)
+		x.proposeResult(m, ft.MoveFailed, orderStatus.Code, ft.Verbatim(orderStatus.Detail))
 	case reports.awaitsOrder() && !x.closeUnsentOrder(m, source, id):
 		x.sendOrder(m, progress, *pair, id)
 	case liveAndListed(source) && (destDead || reports.absentFromLiveDest()):
@@ -95,11 +95,11 @@ func (x *Executor) settleMissingGuest(m ft.Move, orderStatus *ft.OrderStatus, at
 		delete(x.State.DoubtSince, m.ID)
 	case !x.doubtHasLasted(m):
 	case hasLeft:
-		x.proposeResult(m, ft.MoveDone, "", fmt.Sprintf("it has left %s, and %s died after the switchover", m.From, m.To))
+		x.proposeResult(m, ft.MoveDone, "", reasons.LeftForDeadHost.With(m.From, m.To))
 	case orderSucceeded:
-		x.proposeResult(m, ft.MoveDone, "", fmt.Sprintf("it is no longer on %s; it was moved or stopped in the meantime", m.To))
+		x.proposeResult(m, ft.MoveDone, "", reasons.GoneFromDestination.With(m.To))
 	default:
-		x.proposeResult(m, ft.MoveFailed, ft.RefusedNotHere, fmt.Sprintf("%s is not running on %s, and apparently not on %s either; it was moved or stopped in the meantime", m.Domain, m.From, m.To))
+		x.proposeResult(m, ft.MoveFailed, ft.RefusedNotHere, reasons.GoneFromBothMoveHosts.With(m.Domain, m.From, m.To))
 	}
 }
 

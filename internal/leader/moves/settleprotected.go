@@ -1,10 +1,10 @@
 package moves
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/retry"
 )
@@ -21,7 +21,7 @@ func (x *Executor) settleProtected(m ft.Move, progress ft.MoveRun, pair ft.Pair)
 	executor := x.View.Host(x.ExecutingHost(m))
 	if executor == nil {
 		if x.executingHostLost(m, progress) || x.IsForgotten(x.ExecutingHost(m)) {
-			x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, fmt.Sprintf("%s, which was to execute the move, is gone", x.ExecutingHost(m)))
+			x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, reasons.ExecutingHostGone.With(x.ExecutingHost(m)))
 		}
 		return
 	}
@@ -33,43 +33,43 @@ func (x *Executor) settleProtected(m ft.Move, progress ft.MoveRun, pair ft.Pair)
 	orderDone := orderStatus != nil && orderStatus.Phase == ft.OrderDone
 	switch {
 	case orderDone && x.isCarriedOut(m, pair):
-		x.closeSuccessfulMove(m, orderStatus, "")
+		x.closeSuccessfulMove(m, orderStatus, ft.Reason{})
 	case (orderStatus == nil || orderStatus.Phase.Ended()) && reported.WasDeleted(&x.State.Ledger, x.View, x.State.Ledger.FailoverRecord(m.Pair)):
-		x.proposeResult(m, ft.MoveFailed, ft.RefusedNotHere, fmt.Sprintf("%s was deleted on %s", pair.Primary.Domain, executor.Host))
+		x.proposeResult(m, ft.MoveFailed, ft.RefusedNotHere, reasons.DeletedDuringMove.With(pair.Primary.Domain, executor.Host))
 	case orderDone && m.To != "" && isUndone(executor.Guest(pair.Primary.UUID)):
-		x.proposeResult(m, ft.MoveFailed, ft.RefusedBusy, fmt.Sprintf("%s has dropped its new replica in the meantime", pair.Primary.Domain))
+		x.proposeResult(m, ft.MoveFailed, ft.RefusedBusy, reasons.NewReplicaDropped.With(pair.Primary.Domain))
 	case orderDone:
 		if x.doubtHasLasted(m) {
-			x.closeSuccessfulMove(m, orderStatus, fmt.Sprintf("%s reports success, but the result is no longer visible", executor.Host))
+			x.closeSuccessfulMove(m, orderStatus, reasons.MoveResultNotVisible.With(executor.Host))
 		}
 		return
 	case orderStatus != nil && orderStatus.Phase == ft.OrderFailed:
-		x.failAttempt(m, progress, orderStatus.Code, orderStatus.Detail)
+		x.failAttempt(m, progress, orderStatus.Code, ft.Verbatim(orderStatus.Detail))
 	case x.wasFailedOverMeanwhile(m):
-		x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, fmt.Sprintf("%s was failed over from %s meanwhile", m.Pair, executor.Host))
+		x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, reasons.FailedOverDuringMove.With(m.Pair, executor.Host))
 	case orderStatus != nil && (orderStatus.Phase == ft.OrderChecking || orderStatus.Phase == ft.OrderMigrating):
 		x.abortOrderIfCancelled(m, executor, id)
 		if executor.State == ft.StateDead && x.executingHostLost(m, progress) {
-			x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, fmt.Sprintf("%s, which was executing the move, died", executor.Host))
+			x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, reasons.DiedDuringMove.With(executor.Host))
 		}
 		if executor.State == ft.StateDead {
 			return
 		}
 	case executor.State == ft.StateDead:
 		if x.executingHostLost(m, progress) {
-			x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, fmt.Sprintf("%s, which was to execute the move, died", executor.Host))
+			x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, reasons.DiedBeforeMove.With(executor.Host))
 		}
 		return
 	case awaitsOrder && m.Auto && executor.Guest(pair.Primary.UUID).Pair == nil: // the order would protect the guest again
 		if x.cannotArrive(executor, id) || x.reportedAfterOrder(executor, id) && x.doubtHasLasted(m) {
-			x.proposeResult(m, ft.MoveFailed, ft.RefusedNotHere, fmt.Sprintf("%s no longer has ftagent's metadata", pair.Primary.Domain))
+			x.proposeResult(m, ft.MoveFailed, ft.RefusedNotHere, reasons.MetadataLostDuringMove.With(pair.Primary.Domain))
 		}
 		return
 	case awaitsOrder && !x.closeUnsentOrder(m, executor, id):
 		x.sendOrder(m, progress, pair, id)
 	case lacksOrder && !hasGuest && x.reportedAfterOrder(executor, id):
 		if x.doubtHasLasted(m) {
-			x.proposeResult(m, ft.MoveFailed, ft.RefusedNotHere, fmt.Sprintf("%s is no longer running on %s; it was moved or stopped in the meantime", pair.Primary.Domain, executor.Host))
+			x.proposeResult(m, ft.MoveFailed, ft.RefusedNotHere, reasons.GoneDuringMove.With(pair.Primary.Domain, executor.Host))
 		}
 		return
 	}
@@ -112,11 +112,11 @@ func (x *Executor) executingHostLost(m ft.Move, progress ft.MoveRun) bool {
 }
 
 // closeSuccessfulMove closes a successful move of a mirrored guest or COLO pair, and records for how long the move left the pair unprotected.
-func (x *Executor) closeSuccessfulMove(m ft.Move, orderStatus *ft.OrderStatus, detail string) {
+func (x *Executor) closeSuccessfulMove(m ft.Move, orderStatus *ft.OrderStatus, detail ft.Reason) {
 	x.unprotectedMS = orderStatus.Unprotected.Milliseconds()
 	code := ""
 	if view := x.View.ProtectedPair(m.Pair); view != nil && (view.Protection.Uncompared || view.Protection.ReplicaOn(m.To).Reason == ft.BeingCompared(m.To)) {
-		code, detail = ft.CodeCaughtUp, ft.BeingCompared(m.To)
+		code, detail = ft.CodeCaughtUp, reasons.BeingCompared.With(m.To)
 	}
 	x.proposeResult(m, ft.MoveDone, code, detail)
 	x.unprotectedMS = 0

@@ -1,12 +1,12 @@
 package moves
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/movecapacity"
 	"ftagent/internal/leader/records"
@@ -22,14 +22,14 @@ import (
 // startMove proposes the intent of a waiting move if nothing prevents it. It ends a move that has become invalid, and leaves a move
 // waiting if the obstacle is temporary.
 func (x *Executor) startMove(m ft.Move, progress ft.MoveRun) {
-	if why := x.whyObsolete(m); why != "" {
+	if why := x.whyObsolete(m); !why.IsZero() {
 		x.endForbiddenMove(m, progress, ft.RefusedNotHere, why)
 		return
 	}
 	for _, predecessor := range m.After {
 		switch p := x.progressOf(predecessor).Phase; p {
 		case ft.MoveFailed, ft.MoveSkipped:
-			x.endForbiddenMove(m, progress, retry.CodeAfter, fmt.Sprintf("it depends on move %d, whose result was %v", predecessor, p))
+			x.endForbiddenMove(m, progress, retry.CodeAfter, reasons.EarlierMoveNotDone.With(predecessor, p))
 			return
 		case ft.MoveWaiting, ft.MoveIntent:
 			return
@@ -43,43 +43,43 @@ func (x *Executor) startMove(m ft.Move, progress ft.MoveRun) {
 		return
 	}
 	if !m.Unpaired && m.Kind != ft.KindUnprotect && x.Record(m.Pair).ProtectionEnded() {
-		x.endForbiddenMove(m, progress, ft.RefusedNotHere, "its protection was ended")
+		x.endForbiddenMove(m, progress, ft.RefusedNotHere, reasons.ProtectionWasEnded.With())
 		return
 	}
 	if x.migratesProtected(m) {
-		x.endForbiddenMove(m, progress, ft.RefusedNotSecondary, m.Domain+" is protected now")
+		x.endForbiddenMove(m, progress, ft.RefusedNotSecondary, reasons.ProtectedSincePlan.With(m.Domain))
 		return
 	}
 	if record := x.State.Ledger.FailoverRecord(m.Pair); record.FailoverInProgress() && record.Failover.Switch {
 		return // the order would block the switchover, while itself waiting for the switchover to end before it drops a replica
 	}
-	if code, why := CheckMove(x.View, x.PairOfRun(m.Pair), m); why != "" {
+	if code, why := CheckMove(x.View, x.PairOfRun(m.Pair), m); !why.IsZero() {
 		x.endForbiddenMove(m, progress, code, why)
 		return
 	}
-	if why := checkRules(x.View, x.OpenMoves, m); why != "" {
+	if why := checkRules(x.View, x.OpenMoves, m); !why.IsZero() {
 		x.endForbiddenMove(m, progress, retry.CodeRule, why)
 		return
 	}
 	switch busy, why := x.checkGroup(m); {
 	case busy:
 		return // one member of a group at a time
-	case why != "":
+	case !why.IsZero():
 		x.endForbiddenMove(m, progress, retry.CodeRule, why)
 		return
 	}
 	if shortage := movecapacity.Missing(x.Round, m); shortage != "" {
-		x.waitForCapacity(m, progress, shortage)
+		x.waitForCapacity(m, progress, ft.Verbatim(shortage))
 		return
 	}
 	if x.remover.SetAsideFor(m) {
-		x.waitForCapacity(m, progress, "its old copy of the guest was not set aside")
+		x.waitForCapacity(m, progress, reasons.OldCopyNotSetAside.With())
 		return
 	}
 	if m.Kind == ft.KindUnprotect {
 		entries, err := records.UnprotectIn(x.Cluster, m.Pair)
 		if err != nil {
-			x.endForbiddenMove(m, progress, ft.RefusedBusy, err.Error())
+			x.endForbiddenMove(m, progress, ft.RefusedBusy, ft.ReasonOf(err))
 			return
 		}
 		for _, e := range entries {
@@ -111,7 +111,7 @@ func (x *Executor) replicaSetIsBusy(m ft.Move) bool {
 // waitForCapacity leaves a move waiting for capacity on its destination. It ends the move after capacityTimeout if no other move could
 // free up capacity. A repair never waits for other moves, because it was planned without them and another host may have
 // capacity.
-func (x *Executor) waitForCapacity(m ft.Move, progress ft.MoveRun, shortage string) {
+func (x *Executor) waitForCapacity(m ft.Move, progress ft.MoveRun, shortage ft.Reason) {
 	since, ok := x.State.Blocked[m.ID]
 	othersMayFreeCapacity := len(x.OpenMoves) > 0 || x.anyInBackoff && progress.Attempt == 0
 	switch {
@@ -120,7 +120,7 @@ func (x *Executor) waitForCapacity(m ft.Move, progress ft.MoveRun, shortage stri
 	case !ok:
 		x.State.Blocked[m.ID] = x.Now
 	case x.Now.Sub(since) >= capacityTimeout:
-		x.endForbiddenMove(m, progress, ft.RefusedCapacity, fmt.Sprintf("%s has too little free capacity: %s", m.To, shortage))
+		x.endForbiddenMove(m, progress, ft.RefusedCapacity, reasons.DestinationFull.With(m.To, shortage))
 	}
 }
 

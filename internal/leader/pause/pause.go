@@ -1,7 +1,6 @@
 package pause
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -9,6 +8,7 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -23,10 +23,10 @@ import (
 // settled, because the hosts that it has not heard from may have a reason.
 func EndIfDue(r *round.Round) {
 	p := r.State.Ledger.Controls.Pause
-	if p == nil || !p.IsDue(r.Now) || r.View.Unsettled != "" {
+	if p == nil || !p.IsDue(r.Now) || !r.View.Unsettled.IsZero() {
 		return
 	}
-	if whyPauseContinues(r.Cluster) == "" {
+	if whyPauseContinues(r.Cluster).IsZero() {
 		r.Propose(ledger.Entry{Kind: ledger.EntryResume, EndsAfter: p.EndsAfter})
 	}
 }
@@ -38,34 +38,34 @@ func Alarms(now time.Time, s leader.State, v *ft.View) []ft.Alarm {
 		return nil
 	}
 	why := whyPauseContinues((&assess.Cluster{Now: now, View: reported.WholeOf(v), State: s}))
-	if why == "" {
+	if why.IsZero() {
 		return nil
 	}
-	message := fmt.Sprintf("the pause continues beyond its time, because %s. Until that is over, no guest is failed over unless you run ftctl resume", why)
-	return []ft.Alarm{{Code: ft.AlarmPause, Text: message}}
+	message := reasons.PauseOverdue.With(why)
+	return []ft.Alarm{{Code: ft.AlarmPause, Text: message.String()}}
 }
 
-// whyPauseContinues returns why a pause must not end without an operator, in words that can follow "because". It returns an empty
-// string if the pause may end.
-func whyPauseContinues(c *assess.Cluster) string {
+// whyPauseContinues returns why a pause must not end without an operator, in words that can follow "because". It returns no
+// reason if the pause may end.
+func whyPauseContinues(c *assess.Cluster) ft.Reason {
 	if hosts := hostsOutOfService(c); len(hosts) > 0 {
-		return "not all hosts are in service (" + phrase.SomeHosts(hosts) + ")"
+		return reasons.HostsOutOfService.With(phrase.SomeHosts(hosts))
 	}
 	if pairs := c.LostPrimaries(); len(pairs) > 0 {
-		return fmt.Sprintf("the primary of the replicated pair %s is off", pairs[0].Called())
+		return reasons.ReplicatedPrimaryOff.With(pairs[0].Called())
 	}
 	for i := range c.View.Hosts {
 		host := &c.View.Hosts[i]
 		for j := range host.Guests {
 			switch g := &host.Guests[j]; {
 			case hangs(g):
-				return fmt.Sprintf("the QEMU of %s on %s does not respond", g.Called(), host.Host)
+				return reasons.PauseAwaitsQEMU.With(g.Called(), host.Host)
 			case isStoppedPrimary(c, g):
-				return fmt.Sprintf("the primary of the replicated pair %s is off", g.Pair.Name)
+				return reasons.ReplicatedPrimaryOff.With(g.Pair.Name)
 			}
 		}
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // hostsOutOfService returns the hosts that do not report their guests, or are shutting down, except for forgotten ones. It includes

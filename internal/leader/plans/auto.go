@@ -2,13 +2,13 @@ package plans
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/replicas"
 	"ftagent/internal/leader/round"
@@ -44,7 +44,7 @@ func (pl *Planner) StartAutomaticPlan() {
 		return
 	}
 	budget := pl.remainingMoveBudget()
-	pl.State.Auto = ft.AutoStatus{Mode: "auto", Held: pl.whyNoAutomaticPlan()}
+	pl.State.Auto = ft.AutoStatus{Mode: "auto", Held: pl.whyNoAutomaticPlan().String()}
 	if pl.State.Auto.Held != "" {
 		return
 	}
@@ -52,10 +52,10 @@ func (pl *Planner) StartAutomaticPlan() {
 		return
 	}
 	if pl.Now.Before(pl.State.AutoNext) {
-		pl.State.Auto.Held = pl.State.AutoNote
+		pl.State.Auto.Held = pl.State.AutoNote.String()
 		return
 	}
-	pl.State.AutoNote = ""
+	pl.State.AutoNote = ft.Reason{}
 	due, inCooldown := pl.pairsDueForMove(), pl.pairsInCooldown()
 	due = slices.DeleteFunc(due, func(name string) bool { return inCooldown[name] })
 	groups := pl.groupsDueForRepair(inCooldown)
@@ -76,8 +76,8 @@ func (pl *Planner) StartAutomaticPlan() {
 			pl.BeginRun(plan, wanted, ft.Run{By: ft.AutoBy, Drain: drainTargetsOf(pl.State.Ledger.Controls)})
 			return
 		case n == 1:
-			pl.State.AutoNote = fmt.Sprintf("the plan for %s needs %s, but the hourly limit is %d, with %d left", slices.Concat(due, groups)[0], phrase.Count(len(plan.Moves), "move"), auto.MovesPerHour, budget)
-			pl.State.Auto.Held = pl.State.AutoNote
+			pl.State.AutoNote = reasons.PlanOverHourlyLimit.With(slices.Concat(due, groups)[0], phrase.Count(len(plan.Moves), "move"), auto.MovesPerHour, budget)
+			pl.State.Auto.Held = pl.State.AutoNote.String()
 		}
 	}
 }
@@ -87,25 +87,25 @@ func (pl *Planner) remainingMoveBudget() int {
 	return pl.State.Settings.Auto.MovesPerHour - pl.movesWithin(time.Hour)
 }
 
-// whyNoAutomaticPlan returns why the automatic mode must not start a plan now, or an empty string if it may.
-func (pl *Planner) whyNoAutomaticPlan() string {
+// whyNoAutomaticPlan returns why the automatic mode must not start a plan now, or no reason if it may.
+func (pl *Planner) whyNoAutomaticPlan() ft.Reason {
 	auto, last := pl.State.Settings.Auto, pl.State.Ledger.Run
 	inside := func(w ft.Window) bool { return w.Contains(pl.Now) }
 	switch {
-	case pl.PauseText() != "":
+	case !pl.PauseText().IsZero():
 		return pl.PauseText()
 	case pl.State.Brake != nil:
 		return pl.State.Brake.Text
-	case pl.View.Unsettled != "":
+	case !pl.View.Unsettled.IsZero():
 		return pl.View.Unsettled
 	case len(auto.Windows) > 0 && !slices.ContainsFunc(auto.Windows, inside):
-		return "outside the maintenance windows"
+		return reasons.OutsideWindows.With()
 	case last != nil && last.Outcome == ft.RunCancelled && pl.Ago(last.Ended) < auto.Cooldown:
-		return fmt.Sprintf("plan %s was %s; automatic plans resume in %v", last.Plan.ID, round.CancellationText(last.Cancel), (auto.Cooldown - pl.Ago(last.Ended)).Round(time.Second))
+		return reasons.PlanCooldown.With(last.Plan.ID, round.CancellationText(last.Cancel), (auto.Cooldown - pl.Ago(last.Ended)).Round(time.Second))
 	case pl.remainingMoveBudget() <= 0:
-		return fmt.Sprintf("%s made in the last hour, and the limit is %d", phrase.CountOf(auto.MovesPerHour-pl.remainingMoveBudget(), "move was", "moves were"), auto.MovesPerHour)
+		return reasons.HourlyMovesUsedUp.With(phrase.CountOf(auto.MovesPerHour-pl.remainingMoveBudget(), "move was", "moves were"), auto.MovesPerHour)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // pairsDueForMove returns the pairs that the automatic mode should move, most urgent first. Pairs on hosts that are being drained come

@@ -61,10 +61,10 @@ func (pl *Planner) FollowUp() {
 	if !MayFollow(run, pl.State.Settings, pl.Now) || pl.Now.Before(pl.State.FollowNext) {
 		return
 	}
-	if pl.HasUrgentWork() || pl.State.HoldReason != "" || pl.State.Brake != nil {
+	if pl.HasUrgentWork() || !pl.State.HoldReason.IsZero() || pl.State.Brake != nil {
 		return
 	}
-	if run.By == ft.AutoBy && (!pl.State.Settings.Auto.On || pl.whyNoAutomaticPlan() != "") {
+	if run.By == ft.AutoBy && (!pl.State.Settings.Auto.On || !pl.whyNoAutomaticPlan().IsZero()) {
 		return // the automatic mode may not start a plan now, so it may not start a follow-up either
 	}
 	pl.State.FollowNext = pl.Now.Add(followUpInterval)

@@ -1,9 +1,6 @@
 package replicas
 
 import (
-	"fmt"
-
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 )
@@ -35,9 +32,4 @@ func (r *Repairer) mayHaveJustStarted(pair string) bool {
 	}
 	outdatedAt := r.State.Ledger.FailoverRecord(pair).OutdatedAt(r.Assess(pair).NewestOutdated().Generation())
 	return r.Ago(outdatedAt).Abs() < leader.ReportLagMax
-}
-
-// OverwriteRefusalText explains why the leader does not copy a guest to the host of its last complete replica.
-func OverwriteRefusalText(guest string, host ft.HostID) string {
-	return fmt.Sprintf("a copy to %[2]s would overwrite its last complete replica; ftctl protect %[1]s --to %[2]s allows that", text.Shell(guest), host)
 }

@@ -20,7 +20,7 @@ func (r *Repairer) rejoiningHost(pair string, repair leader.RepairState) ft.Host
 	if p == nil || p.Replicas == 0 || !p.Runs() { // Replicas is zero unless several replicas were requested
 		return ""
 	}
-	if !r.View.Majority || r.PauseText() != "" {
+	if !r.View.Majority || !r.PauseText().IsZero() {
 		return ""
 	}
 	if r.requestedSpec(pair).Host != "" { // an operator has chosen the host of the next replica
@@ -42,13 +42,13 @@ func (n *Needs) CanTakeReplicaBack(host ft.HostID, repair leader.RepairState) bo
 	if slices.Contains(repair.Avoid, host) || slices.Contains(repair.Unfit, host) {
 		return false
 	}
-	return reported.IsReporting(hv) && !hv.ShutsDown && reported.WhyClosed(reported.HostByName(n.View, host), host) == ""
+	return reported.IsReporting(hv) && !hv.ShutsDown && reported.WhyClosed(reported.HostByName(n.View, host), host).IsZero()
 }
 
 // IsHeldBack reports whether a move must not start because all moves are on hold (State.HoldReason). A move that lets a replica
 // rejoin is exempt.
 func (r *Repairer) IsHeldBack(m ft.Move) bool {
-	return r.State.HoldReason != "" && (m.Kind != ft.KindProtect || m.To != r.rejoiningHost(m.Pair, r.State.Repairs[m.Pair]))
+	return !r.State.HoldReason.IsZero() && (m.Kind != ft.KindProtect || m.To != r.rejoiningHost(m.Pair, r.State.Repairs[m.Pair]))
 }
 
 // WouldResync reports whether a replica would be resynced in place at once if it were outdated now. This requires that its
@@ -59,7 +59,7 @@ func WouldResync(s leader.State, now time.Time, view func() *ft.View, replica ft
 		return false
 	case run != nil && run.Outcome == ft.RunRunning, !s.Ledger.Controls.Maintenance.Over():
 		return false
-	case s.HoldReason != "", s.Braking(now) != "":
+	case !s.HoldReason.IsZero(), !s.Braking(now).IsZero():
 		return false
 	}
 	v := view()
@@ -69,6 +69,6 @@ func WouldResync(s leader.State, now time.Time, view func() *ft.View, replica ft
 	if slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool { return h.State == ft.StateSuspect }) {
 		return false
 	}
-	isOpen := reported.WhyClosed(reported.HostByName(v, replica.Host), replica.Host) == ""
+	isOpen := reported.WhyClosed(reported.HostByName(v, replica.Host), replica.Host).IsZero()
 	return isOpen && allowedhosts.IsAllowed(v, ft.PairByName(v.Snapshot.Pairs, replica.Pair), replica.Host)
 }

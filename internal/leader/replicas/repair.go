@@ -2,12 +2,12 @@ package replicas
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/retry"
@@ -33,7 +33,7 @@ func (r *Repairer) nextRepairState(pairView *ft.PairView) (leader.RepairState, b
 	request := r.OpenRequest(pairView.Pair)
 	isRequested := request.Open() && r.needs.canAddSecondary(pairView)
 	repair.NeedsSecondary = isRequested || r.needs.LacksSecondary(pairView) && r.needs.ShouldReplaceSecondary(pairView)
-	repair.WaitReason = ""
+	repair.WaitReason = ft.Reason{}
 	repair.Until = time.Time{}
 	repair.ResyncsTo = ""
 	if !repair.NeedsSecondary {
@@ -47,7 +47,7 @@ func (r *Repairer) nextRepairState(pairView *ft.PairView) (leader.RepairState, b
 		return repair, p.Primary != nil && p.Suspended == ""
 	}
 	if host, lost := r.newReplicaLostAtOnce(p, repair); lost {
-		repair = repair.AfterFailure(r.Now, host, ft.RefusedUnreachable, "its new replica was lost immediately")
+		repair = repair.AfterFailure(r.Now, host, ft.RefusedUnreachable, reasons.NewReplicaLost.With())
 	} else if !repair.ProtectedSince.IsZero() || !known {
 		repair = leader.RepairState{NeedsSecondary: true, Avoid: r.needs.FailedDisks(pairView.Pair), AwaySince: r.replicaLostAt(pairView)}
 	}
@@ -120,13 +120,13 @@ func (n *Needs) FailedDisks(pair string) (hosts []ft.HostID) {
 }
 
 // RecordFailure remembers that a move has not given a guest its secondary.
-func (r *Repairer) RecordFailure(m ft.Move, phase ft.MovePhase, code, detail string) {
+func (r *Repairer) RecordFailure(m ft.Move, phase ft.MovePhase, code string, detail ft.Reason) {
 	if phase == ft.MoveSkipped && code != retry.CodeCancelled {
 		code = ft.RefusedBusy // the destination was never asked, so it is not to blame
 	}
 	before, p := r.State.Repairs[m.Pair], r.PairNow(m.Pair)
-	why := strings.TrimPrefix(cmp.Or(detail, code), "on "+string(m.To)+", ")
-	repair := before.AfterFailure(r.Now, m.To, code, fmt.Sprintf("its replica could not be created on %s; %s", m.To, why))
+	why := strings.TrimPrefix(cmp.Or(detail.String(), code), "on "+string(m.To)+", ")
+	repair := before.AfterFailure(r.Now, m.To, code, reasons.ReplicaNotCreated.With(m.To, why))
 	if code == ft.RefusedOverwrite {
 		repair.CannotKeep = leader.WithHostAdded(repair.CannotKeep, m.To)
 	}
@@ -139,7 +139,7 @@ func (r *Repairer) RecordFailure(m ft.Move, phase ft.MovePhase, code, detail str
 }
 
 // ShrinkFailed delays the next attempt to remove a replica.
-func (r *Repairer) ShrinkFailed(m ft.Move, code, detail string) {
+func (r *Repairer) ShrinkFailed(m ft.Move, code string, detail ft.Reason) {
 	if code != retry.CodeCancelled {
 		code = ft.RefusedBusy // no host is to be avoided
 	}

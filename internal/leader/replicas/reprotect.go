@@ -2,13 +2,13 @@ package replicas
 
 import (
 	"cmp"
-	"fmt"
 	"reflect"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/movecapacity"
@@ -52,7 +52,7 @@ func NewRepairer(r *round.Round) *Repairer {
 func (r *Repairer) Reprotect() {
 	var due, rejoining []string
 	repairs := map[string]leader.RepairState{}
-	holdReasons := map[bool]string{false: r.needs.whyReprotectionHeld(false), true: r.needs.whyReprotectionHeld(true)} // by whether an operator has requested it
+	holdReasons := map[bool]ft.Reason{false: r.needs.whyReprotectionHeld(false), true: r.needs.whyReprotectionHeld(true)} // by whether an operator has requested it
 	for i := range r.View.Protected {
 		pairView := &r.View.Protected[i]
 		r.closeRequest(pairView)
@@ -60,16 +60,16 @@ func (r *Repairer) Reprotect() {
 		if repair.NeedsSecondary {
 			holdReason, rejoins := holdReasons[r.OpenRequest(pairView.Pair).Open()], r.rejoiningHost(pairView.Pair, repair) != ""
 			if rejoins {
-				holdReason = ""
+				holdReason = ft.Reason{}
 			}
-			repair.Held = holdReason != ""
+			repair.Held = !holdReason.IsZero()
 			if !repair.Held {
 				repair.ResyncsTo = r.plannedReplica(pairView.Pair)
 			}
 			repair.WaitReason, repair.Until = r.repairWaitReason(pairView.Pair, repair, holdReason)
-			if repair.WaitReason == "" && rejoins {
+			if repair.WaitReason.IsZero() && rejoins {
 				rejoining = append(rejoining, pairView.Pair)
-			} else if repair.WaitReason == "" {
+			} else if repair.WaitReason.IsZero() {
 				due = append(due, pairView.Pair)
 			}
 		}
@@ -135,7 +135,7 @@ func (n *Needs) ShouldReplaceSecondary(pairView *ft.PairView) bool {
 		}
 		return s.Guest.IsReplica() && s.StoredState() != ft.FormerPrimary
 	}
-	return slices.ContainsFunc(n.Instances(pairView.Pair), isOldReplica) && reported.WhyClosed(reported.HostByName(n.View, former), former) == ""
+	return slices.ContainsFunc(n.Instances(pairView.Pair), isOldReplica) && reported.WhyClosed(reported.HostByName(n.View, former), former).IsZero()
 }
 
 // plannedReplica returns the host on which the running plan will create a mirrored guest's next replica, or an empty string.
@@ -149,57 +149,58 @@ func (r *Repairer) plannedReplica(pair string) ft.HostID {
 	return ""
 }
 
-// repairWaitReason describes what a guest with a missing secondary is waiting for, or returns an empty string if it can be
+// repairWaitReason describes what a guest with a missing secondary is waiting for, or returns no reason if it can be
 // planned for now. The time is the end of the wait, or zero if that is unknown. holdReason is the result of whyReprotectionHeld.
-func (r *Repairer) repairWaitReason(pair string, repair leader.RepairState, holdReason string) (string, time.Time) {
+func (r *Repairer) repairWaitReason(pair string, repair leader.RepairState, holdReason ft.Reason) (ft.Reason, time.Time) {
 	rebuildAt := repair.AwaySince.Add(r.State.Settings.Reprotect.RebuildAfter)
 	p, awaited := r.PairNow(pair), r.needs.awaitedHost(pair, repair)
 	withinRebuildDelay := awaited != "" && r.Now.Before(rebuildAt)
 	switch metadata := reported.Find(r.Instances(pair), *p.Primary).Metadata(); {
 	case repair.ResyncsTo != "":
-		return fmt.Sprintf("resyncing to %s next", repair.ResyncsTo), time.Time{}
+		return reasons.ResyncsNext.With(repair.ResyncsTo), time.Time{}
 	case r.InRun(pair):
-		return cmp.Or(holdReason, "it gets a "+phrase.Secondary(p.Mechanism)+" in plan "+r.Run.Plan.ID), time.Time{}
+		return ft.FirstReason(holdReason, reasons.ReplicaInPlan.With(phrase.Secondary(p.Mechanism), r.Run.Plan.ID)), time.Time{}
 	case r.mayHaveJustStarted(pair):
-		return "its replica has just been outdated, and its host has not reported why", time.Time{}
+		return reasons.JustOutdated.With(), time.Time{}
 	case len(p.Secondaries) > 0 && metadata.Uncompared:
-		return fmt.Sprintf("it gets its next replica when the one on %s has been compared", metadata.Peer.Host), time.Time{}
+		return reasons.NextReplicaAwaitsCompare.With(metadata.Peer.Host), time.Time{}
 	case r.needs.awaitedMaintenanceHost(p) != "" && !r.OpenRequest(pair).Open():
-		return fmt.Sprintf("it is waiting for the maintenance of %s to finish", r.needs.awaitedMaintenanceHost(p)), time.Time{}
+		return reasons.AwaitsMaintenanceEnd.With(r.needs.awaitedMaintenanceHost(p)), time.Time{}
 	case withinRebuildDelay && !r.OpenRequest(pair).Open() && r.rejoiningHost(pair, repair) == "":
-		return fmt.Sprintf("it is waiting for %s until %s, and will then get a replica on another host", awaited, r.FormatTime(rebuildAt)), rebuildAt
-	case holdReason != "":
+		return reasons.AwaitsReplicaHost.With(awaited, r.FormatTime(rebuildAt)), rebuildAt
+	case !holdReason.IsZero():
 		return holdReason, time.Time{}
-	case r.Now.Before(repair.RetryAt) && repair.NoHostReason != "":
+	case r.Now.Before(repair.RetryAt) && !repair.NoHostReason.IsZero():
 		return repair.NoHostReason, time.Time{}
 	case r.Now.Before(repair.RetryAt) && r.LastCompleteReplica(pair) != "":
-		return fmt.Sprintf("%s; the leader will retry at %s, because %s", repair.Failure, r.FormatTime(repair.RetryAt), OverwriteRefusalText(p.Off.Domain, r.LastCompleteReplica(pair))), repair.RetryAt
+		why := reasons.WouldOverwriteLastReplica.With(r.LastCompleteReplica(pair), p.Off.Domain)
+		return reasons.RepairRetriedOnly.With(repair.Failure, r.FormatTime(repair.RetryAt), why), repair.RetryAt
 	case r.Now.Before(repair.RetryAt):
-		return fmt.Sprintf("%s; the leader will retry at %s", repair.Failure, r.FormatTime(repair.RetryAt)), repair.RetryAt
+		return reasons.RepairRetried.With(repair.Failure, r.FormatTime(repair.RetryAt)), repair.RetryAt
 	}
-	return "", time.Time{}
+	return ft.Reason{}, time.Time{}
 }
 
-// whyReprotectionHeld returns why no guest can get a secondary now, or an empty string. requested is true for a secondary that an
+// whyReprotectionHeld returns why no guest can get a secondary now, or no reason. requested is true for a secondary that an
 // operator has requested, which is delayed only by what would also delay an operator's plan.
-func (n *Needs) whyReprotectionHeld(requested bool) string {
-	var why string
+func (n *Needs) whyReprotectionHeld(requested bool) ft.Reason {
+	var why ft.Reason
 	switch {
-	case n.State.HoldReason != "":
+	case !n.State.HoldReason.IsZero():
 		why = n.State.HoldReason
-	case !requested && n.State.Braking(n.Now) != "":
+	case !requested && !n.State.Braking(n.Now).IsZero():
 		why = n.State.Braking(n.Now)
 	case !requested && n.MissesHost():
-		why = "a host is not responding, but has not been declared dead yet"
+		why = reasons.HostNotDeclaredDead.With()
 	case !requested && starts.UnderWay(n.Cluster):
-		why = "guests that are down are started first"
+		why = reasons.StartsComeFirst.With()
 	default:
-		return ""
+		return ft.Reason{}
 	}
 	if requested {
-		return "it will be protected later (" + why + ")"
+		return reasons.ProtectionDelayed.With(why)
 	}
-	return "it will be protected again later (" + why + ")"
+	return reasons.ReprotectionDelayed.With(why)
 }
 
 // planTerms are the constraints on a guest's next secondary. Guests with equal constraints can share one plan.
@@ -241,7 +242,7 @@ func (r *Repairer) planSecondaries(due []string) {
 	}
 	o := planner.Options{Protect: planner.ProtectOptions{Only: true, Pairs: due, Host: terms.onlyHost, Restart: terms.mayRestart}, Preferred: map[string]ft.HostID{}}
 	wanted := map[string]bool{}
-	why := map[string]string{}
+	why := map[string]ft.Reason{}
 	planned := map[string]bool{}
 	for _, pair := range due {
 		wanted[pair] = true
@@ -255,10 +256,11 @@ func (r *Repairer) planSecondaries(due []string) {
 		planned[plan.Moves[i].Pair] = true
 	}
 	for _, u := range plan.Unresolved {
+		why[u.Pair] = ft.Verbatim(u.Reason)
 		if terms.sparedHost != "" {
-			u.Reason = "no other host can take its replica, and " + OverwriteRefusalText(snapshot.Called(u.Pair), terms.sparedHost)
+			why[u.Pair] = reasons.NoOtherHostForReplica.With(reasons.WouldOverwriteLastReplica.With(terms.sparedHost, snapshot.Called(u.Pair)))
+			u.Reason = why[u.Pair].String()
 		}
-		why[u.Pair] = u.Reason
 		if wanted[u.Pair] && !planned[u.Pair] && !terms.isRejoin {
 			r.closeUnplacedRequest(u, terms.avoidedHosts)
 		}
@@ -270,7 +272,7 @@ func (r *Repairer) planSecondaries(due []string) {
 			repair.Unfit = leader.WithHostAdded(repair.Unfit, terms.onlyHost)
 			r.State.Repairs[pair] = repair
 		default:
-			r.State.Repairs[pair] = repair.AfterNoHostFound(r.Now, cmp.Or(why[pair], "no host can take its replica"))
+			r.State.Repairs[pair] = repair.AfterNoHostFound(r.Now, ft.FirstReason(why[pair], reasons.NoHostForReplica.With()))
 		}
 	}
 	if err == nil && len(plan.Moves) > 0 {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/retry"
@@ -44,7 +45,7 @@ func (r *Repairer) closeRequest(pairView *ft.PairView) {
 	switch state := pairView.Protection.State; {
 	case !request.Open() || r.InRun(pairView.Pair):
 	case r.Record(pairView.Pair).ProtectionEnded():
-		request.Why = "its protection was ended"
+		request.Why = reasons.ProtectionWasEnded.With().String()
 		r.UpdateRequest(request, ft.RequestWithdrawn)
 	case reported.MissingSecondaries(r.PairNow(pairView.Pair)) == 0 && (r.IsProtected(pairView) || state == ft.ProtectionDegraded):
 		r.UpdateRequest(request, ft.RequestMet)
@@ -64,7 +65,7 @@ func (r *Repairer) acceptRequest(request ft.ReplicaRequest, repair leader.Repair
 }
 
 // RecordAttemptInRequest records the result of a move in the pair's open request, and closes the request if it is met or cannot succeed.
-func (r *Repairer) RecordAttemptInRequest(m ft.Move, phase ft.MovePhase, code, detail string) {
+func (r *Repairer) RecordAttemptInRequest(m ft.Move, phase ft.MovePhase, code string, detail ft.Reason) {
 	request := r.OpenRequest(m.Pair)
 	if !request.Open() {
 		return
@@ -83,7 +84,7 @@ func (r *Repairer) RecordAttemptInRequest(m ft.Move, phase ft.MovePhase, code, d
 	if insists && request.Host != m.To { // the move was planned before the request
 		return
 	}
-	request.Code, request.Why = code, cmp.Or(detail, code)
+	request.Code, request.Why = code, cmp.Or(detail.String(), code)
 	hopeless := retry.OptionsOf(code) == retry.Options{} && code != retry.CodeCancelled // nothing can help; a cancellation withdraws the requests separately
 	refusedForGood := insists && retry.OptionsOf(code).RefusesPermanently()
 	failedTooOften := r.requestBlocksOtherHosts(request) && r.State.Repairs[request.Pair].Failures >= leader.FailuresBeforeAvoiding

@@ -2,10 +2,10 @@ package replicas
 
 import (
 	"cmp"
-	"fmt"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/round"
 	"ftagent/internal/planner"
@@ -44,7 +44,7 @@ func (t *Trimmer) RemoveSurplusReplicas() {
 		return
 	}
 	const asRequested = true // a removal waits only for what would also delay an operator's request
-	if t.HasBegunRun || t.HasActions() || t.needs.whyReprotectionHeld(asRequested) != "" {
+	if t.HasBegunRun || t.HasActions() || !t.needs.whyReprotectionHeld(asRequested).IsZero() {
 		return
 	}
 	if plan, err := planner.OfMoves(t.View.Snapshot, moves); err == nil {
@@ -60,20 +60,20 @@ func (t *Trimmer) surplusMove(pairView *ft.PairView) (ft.Move, bool) {
 	}
 	m.Auto = true
 	_, why := CheckShrink(t.View, t.PairNow(pairView.Pair), m)
-	return m, why == ""
+	return m, why.IsZero()
 }
 
 // CheckShrink checks a move that removes the replica on m.From. The replica on m.To, which stays, must be in sync.
-func CheckShrink(v *ft.View, p *ft.Pair, m ft.Move) (code, why string) {
+func CheckShrink(v *ft.View, p *ft.Pair, m ft.Move) (code string, why ft.Reason) {
 	switch {
 	case reported.MissingSecondaries(p) >= 0 || !p.HasSecondaryOn(m.From):
-		return ft.RefusedNotHere, fmt.Sprintf("%s has no replica to spare on %s", m.Domain, m.From)
+		return ft.RefusedNotHere, reasons.NoSurplusReplica.With(m.Domain, m.From)
 	case reported.StateOf(v, p.Primary.Host) != ft.StateAlive:
-		return ft.RefusedPrimary, fmt.Sprintf("%s, where %s runs, is %v", p.Primary.Host, m.Domain, reported.StateOf(v, p.Primary.Host))
+		return ft.RefusedPrimary, reasons.MoveHostNotAlive.With(p.Primary.Host, m.Domain, reported.StateOf(v, p.Primary.Host))
 	case m.To == m.From || !v.ProtectedPair(p.Name).Protection.ReplicaOn(m.To).InSync:
-		return ft.RefusedNotHere, fmt.Sprintf("the replica of %s on %s, which was to be kept, is not in sync", m.Domain, m.To)
+		return ft.RefusedNotHere, reasons.KeptReplicaNotInSync.With(m.Domain, m.To)
 	}
-	return "", ""
+	return "", ft.Reason{}
 }
 
 // RestoreReplicaCounts writes each guest's requested number of replicas to the ledger again if the ledger has lost it, for example

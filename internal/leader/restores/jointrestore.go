@@ -2,13 +2,13 @@ package restores
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -30,14 +30,7 @@ func checkKeepsMembers(host *ft.HostView, r wire.RestoreRequest) error {
 	if isHarmless {
 		return nil
 	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, NotApplied: true, Hint: jointRestoreHint(r.Guest),
-		Text: r.Guest + " is being restored together with other guests, and could end up with data from another time",
-	}
-}
-
-func jointRestoreHint(guest string) string {
-	return "ftctl status " + text.Shell(guest) + " shows how to complete the restore; --cancel with --force abandons it, and accepts guests from different times"
+	return refuse(reasons.RestoreSplitsMembers.With(r.Guest))
 }
 
 // PublishInterruptedRestores raises an alarm for each joint restore that keeps guests off although no operation is working on it,
@@ -51,30 +44,27 @@ func PublishInterruptedRestores(s *ft.Status, l *ledger.Ledger) {
 			continue
 		}
 		i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.UUID == r.UUID })
-		command := repeatCommand(s, r)
-		if len(l.ArchiveReports.Archives) > 1 {
-			command += " --archive " + r.Source.Archive
-		}
+		command := repeatCommand(s, l, r)
 		if i >= 0 && !r.New && s.Guests[i].Host != r.Host { // The guest has left this copy behind.
 			continue
 		}
 		if i >= 0 {
-			s.Guests[i].Reason = "it stays off until the guests that are restored with it are from the same time"
+			s.Guests[i].SetReason(reasons.AwaitsRestoredMembers.With())
 			s.Guests[i].Help = ft.Command{Line: command}
 		}
 		if i >= 0 && s.Guests[i].State == ft.ServiceDown {
-			s.Guests[i].RecoveryStatus = ft.RecoveryStatus{Recovery: ft.RecoveryRepair, Detail: "its restore was interrupted"}
+			s.Guests[i].SetRecovery(ft.RecoveryStatus{Recovery: ft.RecoveryRepair}, reasons.RestoreInterrupted.With())
 		}
 		if !slices.Contains(commands, command) {
 			commands = append(commands, command)
-			message := fmt.Sprintf("%s stays off, because a restore of several guests was interrupted; to complete it, run %s", r.Guest, command)
-			s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmRestore, Pair: r.Guest, Host: r.Host, Text: message})
+			message := reasons.JointRestoreInterrupted.With(r.Guest, command)
+			s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmRestore, Pair: r.Guest, Host: r.Host, Text: message.String()})
 		}
 	}
 }
 
 // repeatCommand returns the command that completes a joint restore. It names a member by its UUID if the cluster knows no name.
-func repeatCommand(s *ft.Status, r ft.RestoreProgress) string {
+func repeatCommand(s *ft.Status, l *ledger.Ledger, r ft.RestoreProgress) string {
 	names := map[string]string{}
 	for _, open := range s.Restores {
 		names[open.UUID] = open.Guest
@@ -87,5 +77,12 @@ func repeatCommand(s *ft.Status, r ft.RestoreProgress) string {
 		members = append(members, text.Shell(cmp.Or(names[uuid], uuid)))
 	}
 	slices.SortFunc(members, text.CompareNatural)
-	return "ftctl restore " + strings.Join(members, " ") + " --in-place"
+	operands, flags := strings.Join(members, " "), " --in-place"
+	if len(l.ArchiveReports.Archives) > 1 {
+		flags += " --archive " + r.Source.Archive
+	}
+	if slices.ContainsFunc(r.Members, func(uuid string) bool { return strings.HasPrefix(names[uuid], "-") }) {
+		return "ftctl restore" + flags + " -- " + operands
+	}
+	return "ftctl restore " + operands + flags
 }

@@ -1,7 +1,6 @@
 package restores
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ownership"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -202,9 +202,8 @@ func (s CopySurvey) Describe() *ft.LostGuest {
 	return lost
 }
 
-// LosslessAdvice advises how the guest could still be recovered with all of its data, or returns an empty string if it cannot.
-func (s CopySurvey) LosslessAdvice() string {
-	const aim = "to lose no data, "
+// LosslessAdvice advises how the guest could still be recovered with all of its data, or returns no reason if it cannot.
+func (s CopySurvey) LosslessAdvice() ft.Reason {
 	var hosts []string
 	for _, host := range s.unconfirmed {
 		if s.record.On(host).IsCurrent() {
@@ -212,29 +211,29 @@ func (s CopySurvey) LosslessAdvice() string {
 		}
 	}
 	if len(hosts) > 0 {
-		return fmt.Sprintf(aim+"bring %s back online", strings.Join(hosts, " or "))
+		return reasons.LosslessNeedsHost.With(strings.Join(hosts, " or "))
 	}
 	for _, domain := range s.unusable {
 		if domain.Guest.ImageMissing && s.record.On(domain.Host.Host).IsCurrent() {
-			return fmt.Sprintf(aim+"make its images available again on %s", domain.Host.Host)
+			return reasons.LosslessNeedsImages.With(domain.Host.Host)
 		}
 	}
-	return ""
+	return ft.Reason{}
 }
 
-// RestoreLossText describes what a restore from the guest's newest restore point would lose. It returns an empty string if no
+// RestoreLoss describes what a restore from the guest's newest restore point would lose. It returns no reason if no
 // archive is known to have a restore point.
-func (c *Checker) RestoreLossText(guest *ft.GuestStatus) string {
+func (c *Checker) RestoreLoss(guest *ft.GuestStatus) ft.Reason {
 	if newest := c.newestPoint(guest.UUID); !newest.Last.IsZero() {
 		age := summary.PointAge(max(int64(c.Now.Sub(newest.Last).Seconds()), 0))
-		return fmt.Sprintf("no usable copy is left, and its newest restore point is %s old; all later writes would be lost", age)
+		return reasons.OnlyRestorePointLeft.With(age)
 	}
 	for _, archive := range c.State.Ledger.ArchiveReports.Archives {
 		if archive.Opened.MayRead(guest.UUID, guest.Name) && slices.Contains(archive.Ended, guest.Name) {
-			return "no usable copy is left, and it has only restore points from when it was protected; all later writes would be lost"
+			return reasons.OnlyOldPointsLeft.With()
 		}
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // RestoreCommand returns the ftctl restore command that recovers a lost guest.

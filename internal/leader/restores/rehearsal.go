@@ -1,11 +1,11 @@
 package restores
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/reported"
 )
@@ -25,14 +25,13 @@ func RehearsedGuests(v *ft.View) (all []ft.RehearsedGuest) {
 // the guest, because its restore may be unfinished.
 func checkRemovable(host *ft.HostView, r wire.RestoreRequest) error {
 	if !reported.IsReporting(host) {
-		return &ft.Fault{Code: ft.FaultUnavailable, NotApplied: true, Text: fmt.Sprintf("%s was not removed, because %s is not reporting its guests", r.Guest, r.Host)}
+		return reasons.RemovalHostSilent.With(r.Guest, r.Host).Fault(ft.FaultUnavailable).Unapplied()
 	}
 	switch g := host.Guest(r.UUID); {
 	case !ft.IsRestoredCopy(r.Guest), g != nil && g.Name != r.Guest:
-		return &ft.Fault{Code: ft.FaultRefused, NotApplied: true, Text: r.Guest + " was not removed, because it is not a copy that ftctl restore has made"}
+		return refuse(reasons.RemovalNotACopy.With(r.Guest))
 	case g != nil && g.Pair != nil:
-		hint := fmt.Sprintf("first run ftctl unprotect %s", text.Shell(r.Guest))
-		return &ft.Fault{Code: ft.FaultRefused, NotApplied: true, Text: r.Guest + " was not removed, because it is protected", Hint: hint}
+		return refuse(reasons.RemovalOfProtected.With(r.Guest))
 	}
 	return nil
 }

@@ -2,15 +2,14 @@ package restores
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -31,7 +30,7 @@ func (c *Checker) CheckNewGuest(r wire.RestoreRequest) error {
 	if err := c.checkNameIsFree(r); err != nil {
 		return err
 	}
-	if c.View.Unsettled != "" {
+	if !c.View.Unsettled.IsZero() {
 		return mayBeElsewhereError(r.Guest, c.View.Unsettled)
 	}
 	survey := c.SurveyCopies(r.UUID, reported.DomainsOf(c.View, r.UUID))
@@ -49,7 +48,7 @@ func (c *Checker) CheckNewGuest(r wire.RestoreRequest) error {
 // checkSilentHosts refuses the restore of a lost guest while a host that may have a copy neither reports nor is known to be off.
 func (s CopySurvey) checkSilentHosts(r wire.RestoreRequest) error {
 	if len(s.undecided) > 0 {
-		return mayBeElsewhereError(r.Guest, phrase.SomeHosts(s.undecided)+" is not reporting its guests")
+		return mayBeElsewhereError(r.Guest, reasons.CopyHostsSilent.With(phrase.SomeHosts(s.undecided)))
 	}
 	if len(s.unconfirmed) > 0 && !r.Force {
 		return mayStillRunError(r.Guest, s.unconfirmed)
@@ -70,7 +69,7 @@ func (c *Checker) checkNameIsFree(r wire.RestoreRequest) (err error) {
 		case !isGone && !isOldCopy:
 			return nameClashError(r.Guest, s)
 		case s.Host.Host == r.Host && !view.YieldsName(c.View, s.Guest): // Its removal is advised only if no guest has the name.
-			err = copyInTheWayError(r, *s.Guest, "has a copy of another guest with that name")
+			err = refuse(reasons.RestoreMeetsNamesake.With(r.Guest, r.Host, reported.UndefineCommand(*s.Guest)))
 		}
 	}
 	return err
@@ -89,45 +88,25 @@ func checkHostIsFree(host *ft.HostView, r wire.RestoreRequest) error {
 	if old == nil || r.Do == wire.RestorePrepare && (reported.Instance{Host: host, Guest: old}).HoldsNoData() {
 		return nil
 	}
-	return copyInTheWayError(r, *old, "still has an old copy of it that may hold data")
-}
-
-// copyInTheWayError returns the refusal of a restore whose host has a copy with the guest's name or UUID.
-func copyInTheWayError(r wire.RestoreRequest, old ft.Guest, why string) error {
-	return &ft.Fault{
-		Code: ft.FaultRefused, NotApplied: true,
-		Text: fmt.Sprintf("%s cannot be restored on %s, which %s", r.Guest, r.Host, why),
-		Hint: fmt.Sprintf("to remove its definition and keep its images, run on %s: %s", r.Host, reported.UndefineCommand(old)),
-	}
+	return refuse(reasons.RestoreMeetsOldCopy.With(r.Guest, r.Host, reported.UndefineCommand(*old)))
 }
 
 func nameClashError(guest string, other reported.Instance) error {
 	if other.Guest.Name == guest && strings.HasPrefix(guest, ft.CopyPrefix) {
-		return &ft.Fault{
-			Code: ft.FaultRefused, NotApplied: true, Text: fmt.Sprintf("the copy %s already exists on %s, and is never overwritten", guest, other.Host.Host),
-			Hint: "choose another name with --as, or first run ftctl restore " + text.Shell(guest) + " --remove",
-		}
+		return refuse(reasons.RestoredCopyExists.With(guest, other.Host.Host))
 	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, NotApplied: true,
-		Text: fmt.Sprintf("%s on %s has the name or the UUID of %s, and is never overwritten", other.Guest.Name, other.Host.Host, guest),
-		Hint: "ftctl status " + text.Shell(other.Guest.Name) + "; to restore a copy under another name, use --as",
-	}
+	return refuse(reasons.RestoreNameTaken.With(other.Guest.Name, other.Host.Host, guest))
 }
 
 func usableCopyError(guest string, usable reported.Instance) error {
 	if !usable.Guest.IsReplica() {
 		return nameClashError(guest, usable)
 	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, NotApplied: true,
-		Text: fmt.Sprintf("%s was not restored, because its replica on %s may have newer data", guest, usable.Host.Host),
-		Hint: "ftctl status " + text.Shell(guest) + " shows how to start it from the replica",
-	}
+	return refuse(reasons.RestoreReplicaNewer.With(guest, usable.Host.Host))
 }
 
-func mayBeElsewhereError(guest, why string) error {
-	return &ft.Fault{Code: ft.FaultUnavailable, Cause: ft.CauseUnsettled, Text: "another host may have " + guest + ", because " + why, NotApplied: true}
+func mayBeElsewhereError(guest string, why ft.Reason) error {
+	return reasons.RestoreMayDuplicate.With(guest, why).Fault(ft.FaultUnavailable).WithCause(ft.CauseUnsettled).Unapplied()
 }
 
 func mayStillRunError(guest string, hosts []ft.HostID) error {
@@ -135,11 +114,7 @@ func mayStillRunError(guest string, hosts []ft.HostID) error {
 	for _, host := range hosts {
 		forget = append(forget, "ftctl forget "+string(host))
 	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, NotApplied: true,
-		Text: fmt.Sprintf("%s was not restored, because %s may only be cut off, and the guest may still be running there", guest, phrase.SomeHosts(hosts)),
-		Hint: fmt.Sprintf("if a host is permanently lost, run %s; or make sure that each is off, and add --force", strings.Join(forget, ", ")),
-	}
+	return refuse(reasons.RestoreHostsMayRun.With(guest, phrase.SomeHosts(hosts), strings.Join(forget, ", ")))
 }
 
 // CheckOnlyRestore refuses to prepare or finish a restore while another host may finish a restore of the same guest, because
@@ -160,10 +135,7 @@ func CheckOnlyRestore(s leader.State, v *ft.View, reported []ft.RestoreProgress,
 				return mayStillRunError(r.Guest, []ft.HostID{other.Host})
 			}
 		case other.IsFinishing() && r.Do == wire.RestoreFinish:
-			return &ft.Fault{
-				Code: ft.FaultRefused, NotApplied: true,
-				Text: fmt.Sprintf("%s is being restored on %s", r.Guest, other.Host), Hint: "ftctl status " + text.Shell(r.Guest),
-			}
+			return refuse(reasons.RestoredElsewhere.With(r.Guest, other.Host))
 		}
 	}
 	return nil
@@ -226,7 +198,7 @@ func givenUpForRestore(f ft.Failover) ledger.Entry {
 	if f.Switch {
 		end = ft.EndVoid
 	}
-	f = f.WithEnd(end, "the guest is restored from the archive instead")
+	f = f.WithEnd(end, reasons.RestoredInstead.With().String())
 	return ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: &f}
 }
 

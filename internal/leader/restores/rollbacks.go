@@ -2,13 +2,14 @@ package restores
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/allowedhosts"
@@ -28,25 +29,21 @@ var restoreActions = []wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinis
 // its UUID, and the host that has its data. A new guest must not have the name or UUID of another guest. These checks ensure
 // that data from an archive can never overwrite a guest that the administrator has not named.
 func CheckRestore(now time.Time, s leader.State, v *ft.View, r wire.RestoreRequest) error {
-	refuse := func(format string, args ...any) error {
-		return &ft.Fault{Code: ft.FaultRefused, Text: r.Guest + " " + fmt.Sprintf(format, args...), Hint: "ftctl status", NotApplied: true}
-	}
 	d := NewChecker(&assess.Cluster{Now: now, State: s, View: v})
 	host := v.Host(r.Host)
 	isOnDeadHost := host != nil && host.State == ft.StateDead
 	switch {
 	case !ft.IsUUID(r.UUID), r.ID == "", !slices.Contains(restoreActions, r.Do):
-		return &ft.Fault{Code: ft.FaultInput, Text: "a restore needs an id, a UUID in lower case, and one of the actions prepare, finish and close"}
+		return reasons.RestoreMalformed.With().Fault(ft.FaultInput)
 	case r.Do == wire.RestoreRemove:
 		return checkRemovable(host, r)
 	case isOnDeadHost && !r.New && r.Do != wire.RestoreClose:
-		hint := "wait for the host, or first start the guest elsewhere as ftctl status " + text.Shell(r.Guest) + " advises"
 		if r.Source.RecoveryInstance != "" {
-			hint += ", after you have shut down " + r.Source.RecoveryInstance + " on the archive"
+			return refuse(reasons.ReturnHostLost.With(r.Guest, r.Host, r.Source.RecoveryInstance))
 		}
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be restored on %s, which is lost", r.Guest, r.Host), Hint: hint, NotApplied: true}
+		return refuse(reasons.RestoreHostLost.With(r.Guest, r.Host))
 	case !reported.IsReporting(host):
-		return refuse("cannot be restored on %s, which is not reporting its guests", r.Host)
+		return refuse(reasons.RestoreHostSilent.With(r.Guest, r.Host))
 	}
 	if err := checkKeepsMembers(host, r); err != nil {
 		return err
@@ -57,29 +54,29 @@ func CheckRestore(now time.Time, s leader.State, v *ft.View, r wire.RestoreReque
 	case r.Do == wire.RestoreContinue && r.New: // The request to finish was checked, and the guest may be defined by now.
 		return nil
 	case s.Ledger.ArchiveReports.Archives[r.Source.Archive] == nil:
-		return refuse("cannot be restored from %q, which is not an archive of this cluster", r.Source.Archive)
+		return refuse(reasons.RestoreArchiveUnknown.With(r.Guest, strconv.Quote(r.Source.Archive)))
 	case !archives.IsInInvitation(&s.Ledger, s.Ledger.ArchiveReports.Archives[r.Source.Archive].Opened, r.Source.UUID):
-		return refuse("is not among the guests in the invitation of the archive %s", r.Source.Archive)
+		return refuse(reasons.RestoreNotInvited.With(r.Guest, r.Source.Archive))
 	case r.New:
 		return cmp.Or(allowedhosts.CheckRestore(&s.Ledger, v, r), d.CheckNewGuest(r))
 	}
 	g := host.Guest(r.UUID)
 	switch {
 	case g == nil || g.Name != r.Guest || r.Source.UUID != r.UUID:
-		return refuse("is not the guest %s on %s", r.Source.UUID, r.Host)
+		return refuse(reasons.RestoreWrongGuest.With(r.Guest, r.Source.UUID, r.Host))
 	case g.Pair == nil:
 		return nil
 	case g.Stopped == ft.StopSaved:
 		return savedMemoryError(r, g.ImageMissing)
 	case s.Ledger.FailoverRecord(g.Pair.Name).Diskless:
-		return refuse("has a failed disk on %s, and must move to its replica first", r.Host)
+		return refuse(reasons.RestoreDiskFailed.With(r.Guest, r.Host))
 	}
 	// The guest must be on the requested host, and in a state in which it may be shut down.
 	switch primaryHost, _, err := assess.PrimaryHost(now, s, v, g.Pair.Name, wire.PowerShutdown); {
 	case err != nil:
 		return err
 	case primaryHost != r.Host:
-		return refuse("has moved to %s", primaryHost)
+		return refuse(reasons.RestoreGuestMoved.With(r.Guest, primaryHost))
 	}
 	if survey := d.SurveyCopies(r.UUID, reported.DomainsOf(v, r.UUID)); len(survey.usable) == 0 { // its own host has lost the images
 		return survey.checkSilentHosts(r)
@@ -89,12 +86,14 @@ func CheckRestore(now time.Time, s leader.State, v *ft.View, r wire.RestoreReque
 
 // savedMemoryError returns the refusal for a guest with saved memory, which would not match the disks of a restore point.
 func savedMemoryError(r wire.RestoreRequest, cannotStart bool) error {
-	hint := fmt.Sprintf("to discard that memory, run on %s: virsh managedsave-remove %s", r.Host, text.Shell(r.Guest))
-	if !cannotStart {
-		hint = fmt.Sprintf("first run ftctl start %s; or, %s", text.Shell(r.Guest), hint)
+	if cannotStart {
+		return refuse(reasons.RestoreUnusableMemory.With(r.Guest, r.Host))
 	}
-	return &ft.Fault{Code: ft.FaultRefused, Text: r.Guest + " has saved memory, which would not match the restored disks", Hint: hint, NotApplied: true}
+	return refuse(reasons.RestoreSavedMemory.With(r.Guest, r.Host))
 }
+
+// refuse returns the refusal of a request that has changed nothing.
+func refuse(why ft.Reason) error { return why.Fault(ft.FaultRefused).Unapplied() }
 
 // CheckNoRollback returns an error if a rollback would fail because a guest is moved, resized or unprotected. That is so while
 // its host fetches the data, from the guest's shutdown to its start, and for as long as its disks are partly written. A rollback
@@ -135,17 +134,16 @@ func rollbackOn(v *ft.View, host ft.HostID, uuid string) ft.RestoreProgress {
 
 // rollbackFault returns the refusal of a request that conflicts with a rollback.
 func rollbackFault(r ft.RestoreProgress) error {
-	state, hint := "is in progress", "wait until it has finished; ftctl status shows its progress"
+	source := phrase.RestoreSource(r.Source)
 	switch {
 	case r.Mixed && (r.IsStuck() || !r.IsFinishing()):
-		state, hint = "has written only a part of its disks", "repeat ftctl restore to finish it"
+		return refuse(reasons.RollbackPartlyWritten.With(r.Guest, source, r.Host))
 	case r.IsBarred():
-		state, hint = "involves other guests, and is unfinished", jointRestoreHint(r.Guest)
+		return refuse(reasons.RollbackAwaitsMembers.With(r.Guest, source, r.Host))
 	case r.Stage == ft.RestoreFetching:
-		hint = "wait until it has finished, or run ftctl restore " + text.Shell(r.Guest) + " --cancel"
+		return refuse(reasons.RollbackFetching.With(r.Guest, source, r.Host))
 	}
-	message := fmt.Sprintf("the rollback of %s to %s %s on %s", r.Guest, phrase.RestoreSource(r.Source), state, r.Host)
-	return &ft.Fault{Code: ft.FaultRefused, Text: message, Hint: hint, NotApplied: true}
+	return refuse(reasons.RollbackRunning.With(r.Guest, source, r.Host))
 }
 
 // PublishRestores adds the restores that the hosts report to a status. It replaces the usual advice for these guests, so that
@@ -159,21 +157,22 @@ func PublishRestores(s *ft.Status, all []ft.RestoreProgress) {
 			describeRestore(&s.Guests[i], r)
 		}
 		if r.Mixed && r.Error != "" { // Mixed: the disks are partly overwritten
-			message := fmt.Sprintf("%s cannot start until %s has finished writing its restored disks, which is failing (%s); fix the cause, or repeat ftctl restore", r.Guest, r.Host, r.Error)
-			s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmRestore, Pair: r.Guest, Host: r.Host, Text: message})
+			message := reasons.RestoreWriteFails.With(r.Guest, r.Host, r.Error)
+			s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmRestore, Pair: r.Guest, Host: r.Host, Text: message.String()})
 		}
 	}
 }
 
 // describeRestore names a restore in the status of its guest. A lack of voters has nothing to do with the restore, so its remedy stays.
 func describeRestore(guest *ft.GuestStatus, r ft.RestoreProgress) {
-	reason := "it is being restored from the archive " + r.Source.Archive
+	reason := reasons.BeingRestored.With(r.Source.Archive)
 	if guest.State == ft.ServiceRunning && guest.IfLost.Impact == ft.ImpactNoMajority {
-		guest.Reason = leader.JoinReasons(reason, guest.Reason)
+		guest.SetReason(ft.JoinReasons("; ", reason, guest.Explanation.Reason))
 		return
 	}
-	guest.Reason, guest.Help = reason, ft.Command{}
+	guest.SetReason(reason)
+	guest.Help = ft.Command{}
 	if guest.State == ft.ServiceDown {
-		guest.RecoveryStatus = ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: "it will start when the restore has finished"}
+		guest.SetRecovery(ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic}, reasons.StartsAfterRestore.With())
 	}
 }

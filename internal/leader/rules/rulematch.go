@@ -2,13 +2,13 @@ package rules
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -29,8 +29,8 @@ type Match struct {
 	Guest ft.Guest
 	// Recorded is the ledger's record of what the standing rules have done with the guest.
 	Recorded ledger.RuleGuest
-	// LeftOut is the reason why the rules skip the guest. It is empty if the rule should protect the guest.
-	LeftOut string
+	// LeftOut is the reason why the rules skip the guest. It is zero if the rule should protect the guest.
+	LeftOut ft.Reason
 }
 
 // Matcher finds the guests that the standing rules cover.
@@ -114,25 +114,25 @@ func (mt *Matcher) definitionRank(s reported.Instance) int {
 	return 0
 }
 
-// whyLeftOut returns why the standing rules skip a guest whose name matches, or an empty string if they do not.
-func (mt *Matcher) whyLeftOut(domain reported.Instance, recorded ledger.RuleGuest) string {
+// whyLeftOut returns why the standing rules skip a guest whose name matches, or no reason if they do not.
+func (mt *Matcher) whyLeftOut(domain reported.Instance, recorded ledger.RuleGuest) ft.Reason {
 	switch {
 	case recorded.Stage == ft.RuleExempt:
-		return "it was exempted by ftctl unprotect"
+		return reasons.ExemptedByUnprotect.With()
 	case mt.State.Ledger.ExemptPatterns.Matches(domain.Guest.Name):
-		return "its name matches an exemption (see ftctl export)"
+		return reasons.ExemptedByPattern.With()
 	case ft.GuestPatterns(mt.State.Settings.Ignore).Matches(domain.Guest.Name):
-		return "it is listed in protect.ignore"
+		return reasons.RuleSkipsIgnored.With()
 	case domain.Guest.Group != nil, domain.Guest.GroupError != "":
-		return "it is a member of a group"
+		return reasons.RuleSkipsMember.With()
 	case strings.HasPrefix(domain.Guest.Name, ownGuestPrefix):
-		return "its name marks it as one of ftagent's own"
+		return reasons.RuleSkipsOwnGuest.With()
 	case domain.Guest.Transient:
-		return "it is transient"
+		return reasons.RuleSkipsTransient.With()
 	case !domain.IsStarted() && recorded.Host != domain.Host.Host:
-		return "it has not been seen running"
+		return reasons.NotSeenRunning.With()
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // dueAt returns the earliest time at which the rule may try to protect the guest.
@@ -143,21 +143,20 @@ func (m Match) dueAt(now time.Time) time.Time {
 	return cmp.Or(m.Recorded.Since, now).Add(m.Rule.Wait())
 }
 
-// WaitsFor returns the temporary reason why a rule cannot protect a guest now, as a phrase that follows "protects it". It
-// returns an empty string if the rule can act now.
-func (mt *Matcher) WaitsFor(m Match) string {
-	holdReason := cmp.Or(mt.PauseText(), mt.View.Unsettled, mt.State.Braking(mt.Now))
+// WhyWaits returns the temporary reason why a rule cannot protect a guest now, or no reason if the rule can act now.
+func (mt *Matcher) WhyWaits(m Match) ft.Reason {
+	holdReason := ft.FirstReason(mt.PauseText(), mt.View.Unsettled, mt.State.Braking(mt.Now))
 	switch due := m.dueAt(mt.Now); {
-	case holdReason != "":
-		return "later (" + holdReason + ")"
+	case !holdReason.IsZero():
+		return reasons.RuleIsHeld.With(m.Rule, holdReason)
 	case mt.Now.Before(due):
-		return "after " + mt.FormatTime(due)
+		return reasons.RuleAwaitsTime.With(m.Rule, mt.FormatTime(due))
 	case !reported.IsReporting(mt.View.Host(m.Host)):
-		return fmt.Sprintf("when %s responds", m.Host)
+		return reasons.RuleAwaitsHost.With(m.Rule, m.Host)
 	case m.Guest.State == ft.GuestPaused, m.Guest.State == ft.GuestIncoming:
-		return "when it is running again"
+		return reasons.RuleAwaitsGuest.With(m.Rule)
 	case reported.MigratesTo(mt.State.Ledger.Run, m.Guest.UUID) != "":
-		return "after its migration"
+		return reasons.RuleAwaitsMigration.With(m.Rule)
 	}
-	return ""
+	return ft.Reason{}
 }

@@ -3,7 +3,6 @@ package rules
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -52,13 +51,10 @@ type Failure struct {
 	Refusal   ledger.RuleGuest // Refusal is the guest's record once the protection is undone.
 }
 
-// Refusal returns the record of a guest that a rule cannot protect. name is the guest's name.
-func Refusal(name string, at ft.HostID, since time.Time, fault *ft.Fault) ledger.RuleGuest {
-	why := fault.Text
-	if rest, isNamed := strings.CutPrefix(why, name+" cannot be protected"); isNamed { // The status adds these words itself.
-		why = strings.TrimLeft(rest, ":; ")
-	}
-	return ledger.RuleGuest{Stage: ft.RuleRefused, Host: at, Since: since, Why: why, Remedy: fault.Hint}
+// Refusal returns the record of a guest that a rule cannot protect. The faults of a rule's requests do not begin with "cannot be
+// protected", because the status says that itself.
+func Refusal(at ft.HostID, since time.Time, fault *ft.Fault) ledger.RuleGuest {
+	return ledger.RuleGuest{Stage: ft.RuleRefused, Host: at, Since: since, Why: fault.Text, Remedy: fault.Hint}
 }
 
 // Follow decides what to do for the standing rules. Like Step, it may be repeated without harm. The ledger's tasks
@@ -79,7 +75,7 @@ func Follow(now time.Time, s leader.State, v *ft.View) RuleWork {
 	}
 	covered := map[string]bool{}
 	for _, m := range NewMatcher(w.Cluster).Matches() {
-		if m.LeftOut == "" {
+		if m.LeftOut.IsZero() {
 			covered[m.Guest.UUID] = true
 			w.followMatch(m)
 		}
@@ -107,7 +103,7 @@ func (w *ruleWork) lastFailure(uuid string) (ledger.RuleGuest, bool) {
 		return recorded, false
 	}
 	last := all[len(all)-1]
-	refusal := Refusal(last.Guest, recorded.Host, last.Ended, last.Error)
+	refusal := Refusal(recorded.Host, last.Ended, last.Error.Fault())
 	refusal.Retry = last.Ended.Add(RecheckDelay)
 	// Each operation adds events and displaces an older task, so only one early retry is allowed.
 	isRepeated := len(all) > 1 && last.At.Sub(all[len(all)-2].Ended) < 2*ruleRetryDelay
@@ -136,7 +132,7 @@ func (w *ruleWork) followMatch(m Match) {
 	case recorded.Host != m.Host:
 		recorded.Host = m.Host
 		w.recordGuest(m.Guest.UUID, recorded)
-	case NewMatcher(w.Cluster).WaitsFor(m) == "":
+	case NewMatcher(w.Cluster).WhyWaits(m).IsZero():
 		w.Due = append(w.Due, m)
 	}
 }
@@ -221,7 +217,7 @@ func (w *ruleWork) followCopy(uuid string, recorded ledger.RuleGuest) {
 		w.Failed = append(w.Failed, Failure{UUID: uuid, Requested: request.At, Refusal: ended})
 	case hasFailed:
 		w.Failed = append(w.Failed, Failure{UUID: uuid, Requested: request.At, Refusal: refusal})
-	case w.PauseText() == "":
+	case w.PauseText().IsZero():
 		w.Unrequested = append(w.Unrequested, Match{Rule: rule, Host: record.PrimaryHost, Guest: *primary.Guest, Recorded: recorded})
 	}
 }

@@ -2,11 +2,11 @@ package starts
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/round"
@@ -79,14 +79,14 @@ func GiveTurns(r *round.Round) {
 		slot.Since = cmp.Or(slot.Since, r.Now)
 		dependencyWait := q.whyAwaitsDependency(s, r.Now.Sub(slot.Since))
 		if slot.GrantedAt.IsZero() {
-			slot.NotYet = cmp.Or(dependencyWait, q.whyYields(s, r.Now.Sub(slot.Since)))
-			if slot.NotYet == "" {
+			slot.NotYet = ft.FirstReason(dependencyWait, q.whyYields(s, r.Now.Sub(slot.Since)))
+			if slot.NotYet.IsZero() {
 				slot.GrantedAt = r.Now
 				q.starting[s.to]++
 			}
 		}
 		// A guest that waits for its dependencies must not delay them, so it cannot be first.
-		isNext := slot.GrantedAt.IsZero() && dependencyWait == ""
+		isNext := slot.GrantedAt.IsZero() && dependencyWait.IsZero()
 		if q.nextPair == "" && (delaysOthers(q.Cluster, slot) || isNext) {
 			q.nextPair = s.pair
 		}
@@ -124,37 +124,35 @@ func UnderWay(c *assess.Cluster) bool {
 	return false
 }
 
-// whyAwaitsDependency returns a message if the guest must still wait for a guest that it starts after, and otherwise an empty string.
-func (q *startQueue) whyAwaitsDependency(guest dueGuest, waited time.Duration) string {
+// whyAwaitsDependency returns a reason if the guest must still wait for a guest that it starts after.
+func (q *startQueue) whyAwaitsDependency(guest dueGuest, waited time.Duration) ft.Reason {
 	limit := q.State.Settings.Start.Timeout
 	for _, other := range q.orders[guest.pair].After {
 		switch stage, _ := stageOf(q.Cluster, other); {
 		case waited >= limit, stage == stageOff, stage == stageUp:
 		case stage == stageExpected && guest.byOperator && waited >= gatherTimeout:
 		default:
-			return fmt.Sprintf("%s starts after %s, which is not up yet; it waits at most %v", guest.pair, other, limit)
+			return reasons.StartAwaitsDependency.With(guest.pair, other, limit)
 		}
 	}
-	return ""
+	return ft.Reason{}
 }
 
-// whyYields returns a message if the guest must let others start first, because they have a higher priority or its target is busy.
-// Otherwise it returns an empty string.
-func (q *startQueue) whyYields(guest dueGuest, waited time.Duration) string {
+// whyYields returns a reason if the guest must let others start first, because they have a higher priority or its target is busy.
+func (q *startQueue) whyYields(guest dueGuest, waited time.Duration) ft.Reason {
 	order := q.orders[guest.pair]
 	mayWait := !order.IsZero() || waited < unorderedWaitMax
 	yieldsTo := func(other string) bool { return mayWait && other != "" && q.orders[other].Priority > order.Priority }
-	const text = "%s starts after %s, which has a higher priority"
 	switch {
 	case waited >= q.State.Settings.Start.Timeout:
 	case yieldsTo(q.nextPair):
-		return fmt.Sprintf(text, guest.pair, q.nextPair)
+		return reasons.StartAwaitsPriority.With(guest.pair, q.nextPair)
 	case yieldsTo(q.expectedPair) && waited < gatherTimeout:
-		return fmt.Sprintf(text, guest.pair, q.expectedPair)
+		return reasons.StartAwaitsPriority.With(guest.pair, q.expectedPair)
 	case guest.to != "" && q.starting[guest.to] >= startsAtOnce:
-		return fmt.Sprintf("%s starts after %d other guests on %s", guest.pair, startsAtOnce, guest.to)
+		return reasons.StartAwaitsOthers.With(guest.pair, startsAtOnce, guest.to)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // stageOf returns how far a guest has got towards being up. For a guest that is due, it also returns how the guest starts.

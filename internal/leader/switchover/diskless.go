@@ -1,11 +1,11 @@
 package switchover
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 )
 
 // A guest whose local disk has failed is called diskless. It runs on its replica alone, over the network. The leader switches
@@ -18,7 +18,7 @@ const RetryDelay = 15 * time.Second
 
 // MoveDiskless begins the switchover of each guest whose own disk has failed.
 func (st *Starter) MoveDiskless() {
-	if !st.View.Majority || st.PauseText() != "" {
+	if !st.View.Majority || !st.PauseText().IsZero() {
 		return
 	}
 	for _, record := range st.State.Ledger.FailoverRecords {
@@ -31,7 +31,7 @@ func (st *Starter) MoveDiskless() {
 		if a := st.Assess(record.Pair); a.CanSwitch() && !a.HasBrokenDown() && st.cpuAllows(a.ProposedFailover()) {
 			f := a.ProposedFailover()
 			f.Planned, f.Switch = true, true
-			st.Propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: ft.AuditInfo{Reason: fmt.Sprintf("its disk on %s has failed", f.From)}})
+			st.Propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: ft.AuditInfo{Reason: reasons.LeavesFailedDisk.With(f.From).String()}})
 		}
 	}
 }

@@ -2,8 +2,6 @@ package switchover
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -107,8 +106,8 @@ func (st *Starter) MoveGuestsWithoutLink() {
 		if err != nil || !st.FitsBeside(st.switchovers.PlannedFailoversUnderWay(), ft.Move{From: f.From, To: f.To}) {
 			continue
 		}
-		reason := fmt.Sprintf("%s has no link on %s", f.From, strings.Join(a.Primary().Guest.NoLink, ", "))
-		st.Propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: ft.AuditInfo{Reason: reason}})
+		reason := reasons.LeavesLostLink.With(f.From, strings.Join(a.Primary().Guest.NoLink, ", "))
+		st.Propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: ft.AuditInfo{Reason: reason.String()}})
 		return
 	}
 }
@@ -140,7 +139,7 @@ func (c *Checker) ToLink(a *assess.Assessment) (ft.Failover, error) {
 		}
 		obstacle = cmp.Or(obstacle, err)
 	}
-	return ft.Failover{}, cmp.Or(obstacle, errors.New("it has no replica in sync"))
+	return ft.Failover{}, cmp.Or[error](obstacle, reasons.LinkMoveNeedsReplica.With())
 }
 
 // checkMayLeaveLostLink returns an error if the leader must leave a guest with a lost link where it is, whatever its replicas' hosts
@@ -148,21 +147,21 @@ func (c *Checker) ToLink(a *assess.Assessment) (ft.Failover, error) {
 func (c *Checker) checkMayLeaveLostLink(a *assess.Assessment) error {
 	guest, last := a.Primary().Guest, lastUnrequestedSwitchover(*a.Record().FailoverRecord)
 	switch {
-	case c.PauseText() != "":
-		return errors.New("the cluster is paused")
+	case !c.PauseText().IsZero():
+		return reasons.LinkMovePaused.With()
 	case !c.State.Automatic(c.Now):
-		return errors.New("failover.mode is not auto")
+		return reasons.LinkMoveNotAutomatic.With()
 	case assess.HasNoClients(a.Record().Hosts, *guest), guest.NoLinkUnneeded:
-		return errors.New("its owner has stated that it has no clients there")
+		return reasons.LinkUnneeded.With()
 	case !a.Kind().Has(ft.Switchover), c.View.ProtectedPair(a.PairName()).Protection.Shared:
-		return errors.New("it is not a mirrored guest with local disks")
+		return reasons.LinkMoveNeedsMirror.With()
 	case guest.Breakdown != ft.BreakdownNone:
-		return errors.New(guest.Breakdown.Text(a.PrimaryHost()))
+		return ft.Verbatim(guest.Breakdown.Text(a.PrimaryHost()))
 	case last != nil && last.Phase == ft.FailoverFailed && c.Ago(last.Ended) < linkMoveRetryDelay:
-		return fmt.Errorf("its switchover to %s has failed, and is repeated only after %v", last.To, linkMoveRetryDelay)
+		return reasons.LinkMoveFailed.With(last.To, linkMoveRetryDelay)
 	}
 	if task := ledger.TaskHolding(c.State.Ledger.Tasks, guest.UUID); task != nil && task.By != ft.AutoBy {
-		return fmt.Errorf("operation %s (%s) is running", task.ID, task.Text)
+		return reasons.AwaitsOperation.With(task.ID, task.Text)
 	}
 	return c.CheckMovable(*a.Record().FailoverRecord)
 }
@@ -171,14 +170,14 @@ func (c *Checker) checkMayLeaveLostLink(a *assess.Assessment) error {
 func (c *Checker) checkGivesLink(a *assess.Assessment, replica reported.Instance) error {
 	to, address := replica.Host.Host, c.AddressOf(a.PairName())
 	deadEnds := replica.Guest.DeadEnds
-	if why := cmp.Or(reported.WhyClosed(reported.HostByName(c.View, to), to), replica.WhyUnready(), address.WhyItStaysBehind(to)); why != "" {
-		return errors.New(why)
+	if why := ft.FirstReason(reported.WhyClosed(reported.HostByName(c.View, to), to), replica.WhyUnready(), address.WhyItStaysBehind(to)); !why.IsZero() {
+		return why
 	}
 	switch {
 	case len(deadEnds) > 0:
-		return fmt.Errorf("%s has no uplink for %s", to, text.List(deadEnds))
+		return reasons.TargetHasNoUplink.With(to, text.List(deadEnds))
 	case address.IsUnchecked(to):
-		return fmt.Errorf("its address hook has not passed its check on %s", to)
+		return reasons.TargetHookUnchecked.With(to)
 	}
 	last := lastUnrequestedSwitchover(*a.Record().FailoverRecord)
 	if last != nil && last.Phase == ft.FailoverDone && c.Ago(last.Ended) < linkMoveMemory {
@@ -190,7 +189,7 @@ func (c *Checker) checkGivesLink(a *assess.Assessment, replica reported.Instance
 // checkLinksUpFor returns nil if all links of a replica have been up for the given time.
 func (c *Checker) checkLinksUpFor(replica reported.Instance, atLeast time.Duration) error {
 	if len(replica.Guest.NoLink) > 0 || c.linksUnchangedFor(replica) < atLeast {
-		return fmt.Errorf("its links on %s must first stay up for %v", replica.Host.Host, atLeast)
+		return reasons.TargetLinksUnproven.With(replica.Host.Host, atLeast)
 	}
 	return nil
 }
@@ -215,7 +214,7 @@ func (c *Checker) CheckLinksForFailback(record ft.FailoverRecord, to ft.HostID) 
 		return c.checkLinksUpFor(replica, linkMoveMemory)
 	}
 	if len(replica.Guest.NoLink) > 0 {
-		return errors.New(replica.WhyUnready())
+		return replica.WhyUnready()
 	}
 	return nil
 }

@@ -1,14 +1,12 @@
 package switchover
 
 import (
-	"cmp"
 	"errors"
-	"fmt"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/allowedhosts"
 	"ftagent/internal/leader/assess"
@@ -66,38 +64,38 @@ func PlannedFailover(l *ledger.Ledger, v *ft.View, name string, verdict assess.V
 // exception is a guest whose own disk has failed, which never counts as protected.
 func runningFailover(v *ft.View, f ft.Failover, verdict assess.Verdict, status wire.FailoverView) (ft.Failover, error) {
 	f.Planned = true
-	what := "drill"
-	if f.Switch {
-		what = "switch"
-	}
 	pair := ft.PairByName(v.Snapshot.Pairs, status.Pair)
-	why := ""
+	var why ft.Reason
 	cause := ft.Cause("")
 	switch {
-	case v.Unsettled != "":
-		why, cause = "the view is not settled ("+v.Unsettled+")", ft.CauseUnsettled
+	case !v.Unsettled.IsZero():
+		why, cause = reasons.SwitchAwaitsView.With(v.Unsettled), ft.CauseUnsettled
 	case status.Protection == nil:
-		why = "it is a replicated pair. To test its promotion, shut down its primary, then use ftctl failover " + status.Pair
+		why = reasons.ReplicatedHasNoDrill.With(status.Pair)
 	case pair != nil && pair.Mechanism.Has(ft.DiskReplica) && !f.Switch:
-		why = "a failover reboots a mirrored guest on its replica's host. To test that, cut the power to the guest's host"
+		why = reasons.MirroredHasNoDrill.With()
 	case status.Protection.Suspended != nil:
-		why = status.Protection.Suspended.String()
+		why = ft.Verbatim(status.Protection.Suspended.String())
 	case !verdict.Alive || f.To == "":
-		why, cause = cmp.Or(verdict.WhyUnsafe(), "it is not running, or its host is not responding"), ft.CauseCatchingUp
+		why, cause = ft.FirstReason(verdict.WhyUnsafe(), reasons.NotKnownToRun.With()), ft.CauseCatchingUp
 	case status.Protection.Unready != "":
-		why = status.Protection.Unready
+		why = status.Protection.WhyUnready
 	case status.Protection.State != ft.ProtectionProtected && !status.Record.Diskless:
-		why, cause = fmt.Sprintf("it is %v, not protected", status.Protection.State), unprotectedCause(status.Protection.State)
+		why, cause = reasons.SwitchNeedsProtection.With(status.Protection.State), unprotectedCause(status.Protection.State)
 	case status.Protection.ReplicaOn(f.To).Reason != "" && !status.Record.Diskless: // Another replica protects the guest, but the target does not.
-		why, cause = status.Protection.ReplicaOn(f.To).Reason, ft.CauseCatchingUp
+		why, cause = status.Protection.ReplicaOn(f.To).Why, ft.CauseCatchingUp
 	// The target is not the replica that currently protects the guest.
 	case f.ReplicaGeneration == 0 && f.Generation != status.Protection.Generation:
-		why, cause = "its replica is being moved", ft.CauseInPlan
+		why, cause = reasons.SwitchAwaitsReplicaMove.With(), ft.CauseInPlan
 	}
-	if why != "" {
-		return f, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: fmt.Sprintf("cannot %s %s: %s", what, v.Snapshot.Called(status.Pair), why), Hint: "a " + what + " needs a protected guest; see ftctl status"}
+	if why.IsZero() {
+		return f, nil
 	}
-	return f, nil
+	guest := v.Snapshot.Called(status.Pair)
+	if f.Switch {
+		return f, reasons.CannotSwitch.With(guest, why).Fault(ft.FaultRefused).WithCause(cause)
+	}
+	return f, reasons.CannotDrill.With(guest, why).Fault(ft.FaultRefused).WithCause(cause)
 }
 
 // unprotectedCause returns the cause code for refusing a pair in the given state. The code tells clients that waiting will
@@ -121,21 +119,21 @@ func stoppedSwitchover(v *ft.View, f ft.Failover, pair *ft.Pair, status wire.Fai
 	if status.Record.LastKnown.Stopped == ft.StopSaved {
 		return f, ft.KeepsSavedMemory(pair.Called(), pair.Off.Host)
 	}
-	var why string
+	var why ft.Reason
 	var cause ft.Cause
 	switch replica := reported.OrDead(v.Host(f.To), f.To).Guest(f.UUID); {
-	case v.Unsettled != "":
-		why, cause = "the view is not settled ("+v.Unsettled+")", ft.CauseUnsettled
+	case !v.Unsettled.IsZero():
+		why, cause = reasons.SwitchAwaitsView.With(v.Unsettled), ft.CauseUnsettled
 	case replica == nil || !pair.HasSecondaryOn(f.To) || f.From != pair.Off.Host:
-		why, cause = "it has no current replica to move to", ft.CauseCatchingUp
+		why, cause = reasons.NoReplicaToSwitchTo.With(), ft.CauseCatchingUp
 	case reported.StateOf(v, f.To) != ft.StateAlive:
-		why = fmt.Sprintf("the host of its replica, %s, is not responding", f.To)
+		why = reasons.SwitchTargetSilent.With(f.To)
 	case replica.Unready != "":
-		why = fmt.Sprintf("%s could not start it, because %s", f.To, replica.Unready)
+		why = reasons.SwitchTargetUnready.With(f.To, replica.Unready)
 	default:
 		return f, nil
 	}
-	return f, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: fmt.Sprintf("cannot switch %s: %s", pair.Called(), why), Hint: "see ftctl status " + text.Shell(pair.Called())}
+	return f, reasons.CannotSwitchOff.With(pair.Called(), why).Fault(ft.FaultRefused).WithCause(cause)
 }
 
 // checkMemoryToSwitch refuses a switchover to a host that does not have the memory to run the guest.
@@ -144,10 +142,7 @@ func checkMemoryToSwitch(l *ledger.Ledger, v *ft.View, f ft.Failover) error {
 	if err == nil {
 		return nil
 	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, Text: fmt.Sprintf("cannot switch %s: %v", v.Snapshot.Called(f.Pair), err),
-		Hint: "stop or move a guest there, or choose another host with --to; ftctl hosts shows the used memory",
-	}
+	return reasons.NoMemoryToSwitch.With(v.Snapshot.Called(f.Pair), err).Fault(ft.FaultRefused)
 }
 
 // checkGroupNotMoving returns an error while another member of the pair's group is being moved. That member may pause for a
@@ -158,7 +153,7 @@ func checkGroupNotMoving(l *ledger.Ledger, s *ft.Snapshot, pair string) error {
 		return nil
 	}
 	if other := round.MemberOnTheWay(s, l.Run, l.FailoverRecords, p.Primary.UUID); other != "" {
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: fmt.Sprintf("%s of the same group is being moved", other), Hint: "try again when that move has finished"}
+		return reasons.GroupMemberMoving.With(other).Fault(ft.FaultRefused).WithCause(ft.CauseInPlan)
 	}
 	return nil
 }
@@ -178,19 +173,21 @@ func CheckNotMoving(run *ft.Run, pair string) error {
 
 // BusyFault returns the fault for a request that must wait for a run, which may be nil.
 func BusyFault(run *ft.Run) error {
+	return whyBusy(run).Fault(ft.FaultRefused).WithCause(ft.CauseInPlan)
+}
+
+func whyBusy(run *ft.Run) ft.Reason {
 	if run == nil {
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ledger.ErrBusy.Error(), Hint: "ftctl plan show"}
+		return reasons.SomePlanRunning.With(ledger.ErrBusy)
 	}
-	s, by := run.Summary(), ""
-	if run.Cancel != nil {
-		message := fmt.Sprintf("plan %s is cancelled, but is still finishing the moves that had begun", s.Plan)
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: message, Hint: "to wait for them: ftctl plan show --follow; to abort them: ftctl cancel --abort-running"}
+	s := run.Summary()
+	switch {
+	case run.Cancel != nil:
+		return reasons.PlanStillFinishing.With(s.Plan)
+	case s.By != "":
+		return reasons.PlanOfUserRunning.With(s.Plan, s.By, s.Done, phrase.Count(s.Moves, "move"))
 	}
-	if s.By != "" {
-		by = " by " + s.By
-	}
-	message := fmt.Sprintf("plan %s%s is already running: %d of %s done", s.Plan, by, s.Done, phrase.Count(s.Moves, "move"))
-	return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: message, Hint: "to watch it: ftctl plan show --follow; to stop it: ftctl cancel"}
+	return reasons.PlanRunning.With(s.Plan, s.Done, phrase.Count(s.Moves, "move"))
 }
 
 // CheckMovable returns an error if a guest cannot be moved in its present state.
@@ -201,15 +198,15 @@ func (c *Checker) CheckMovable(record ft.FailoverRecord) error {
 	p := c.PairNow(record.Pair)
 	switch stopped := record.LastKnown.Stopped; {
 	case p.Conflict != "":
-		return errors.New(p.Conflict)
+		return ft.Verbatim(p.Conflict)
 	case p.Primary == nil:
-		return errors.New("it is not running")
+		return reasons.MoveNeedsRunningGuest.With()
 	case reported.StateOf(c.View, p.Primary.Host) != ft.StateAlive:
-		return fmt.Errorf("its host, %s, is %v", p.Primary.Host, reported.StateOf(c.View, p.Primary.Host))
+		return reasons.MoveNeedsLiveHost.With(p.Primary.Host, reported.StateOf(c.View, p.Primary.Host))
 	case stopped == ft.StopPaused, stopped == ft.StopSuspended, stopped == ft.StopSaved:
-		return fmt.Errorf("it is %s, and must be resumed first", stopped)
+		return reasons.MoveNeedsResume.With(stopped)
 	case p.Suspended != "":
-		return errors.New(p.Suspended)
+		return ft.Verbatim(p.Suspended)
 	}
 	return nil
 }
@@ -219,10 +216,10 @@ func (c *Checker) To(pair string, to ft.HostID) (ft.Failover, error) {
 	return PlannedFailover(&c.State.Ledger, c.View, pair, assess.JudgeTo(c.Now, c.State, c.View, pair, to), true)
 }
 
-// RefusalText returns the text of a refusal, without its hint.
-func RefusalText(err error) string {
+// WhyRefused returns the reason of a refusal, without its hint.
+func WhyRefused(err error) ft.Reason {
 	if fault, ok := errors.AsType[*ft.Fault](err); ok {
-		return fault.Text
+		return ft.ReasonOf(fault)
 	}
-	return err.Error()
+	return ft.ReasonOf(err)
 }
