@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -53,8 +53,7 @@ func (l *Controller) cancelSwitchover(ctx context.Context, record ft.FailoverRec
 	}
 	failover := record.Failover
 	if record.Diskless {
-		why := fmt.Sprintf("the switchover of %s cannot be cancelled, because its disk on %s has failed", failover.Called(), failover.From)
-		return wire.OperationResponse{}, &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl status " + text.Shell(failover.Called())}
+		return wire.OperationResponse{}, reasons.SwitchoverNotCancellable.With(failover.Called(), failover.From).Fault(ft.FaultRefused)
 	}
 	if err := api.StopDryRun(ctx); err != nil {
 		return wire.OperationResponse{}, err

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
@@ -118,7 +117,7 @@ func (l *Controller) describeChange(keys []string, before, after ft.SettingsStat
 func (l *Controller) changeWarnings(before, after *config.Config) (all []string) {
 	oldWarnings := before.Warnings()
 	for _, warning := range after.Warnings() {
-		isAboutLabels := strings.HasPrefix(warning, "host.labels:") // The labels of all hosts are checked below.
+		isAboutLabels := slices.Contains(after.LabelWarnings(), warning) // The labels of all hosts are checked below.
 		if !isAboutLabels && !slices.Contains(oldWarnings, warning) {
 			all = append(all, warning)
 		}

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
@@ -114,7 +115,7 @@ func (l *Controller) endControl(ctx context.Context, o wire.Operation) (wire.Ope
 		resp.Text = fmt.Sprintf("%s is still draining, as part of %s: ftctl drain --abort %s", target, domain, domain)
 	}
 	if o.Do == ledger.EntryUncordon {
-		resp.Note = l.whyStillClosed(ft.HostID(target))
+		resp.Note = l.whyStillClosed(ft.HostID(target)).String()
 		return resp, nil
 	}
 	if run := l.Voter.Ledger().Run; run != nil && run.Outcome == ft.RunRunning && slices.Contains(run.Drain, target) {
@@ -150,18 +151,18 @@ func drainCovering(drains []ft.Control, s ft.Snapshot, host string) string {
 	return ""
 }
 
-// whyStillClosed returns why a host accepts no guests according to its own report, whatever the ledger says. It returns an
-// empty string if the host does accept them.
-func (l *Controller) whyStillClosed(h ft.HostID) string {
+// whyStillClosed returns why a host accepts no guests according to its own report, whatever the ledger says. It returns no
+// reason if the host does accept them.
+func (l *Controller) whyStillClosed(h ft.HostID) ft.Reason {
 	switch r := l.ReportOf(h); {
 	case r.IsWitness():
-		return string(h) + " is a witness, and accepts no guests"
+		return reasons.ClosedAsWitness.With(h)
 	case r.ShutsDown:
-		return string(h) + " is shutting down, and accepts no guests"
+		return reasons.ClosedForShutdown.With(h)
 	case r.Cordoned:
-		return string(h) + " is still cordoned by host.cordoned in its ftagent.toml"
+		return reasons.ClosedByConfiguration.With(h)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // findControl returns the stored target of the cordon or drain that an operator means, even if its host is gone or the labels

@@ -2,11 +2,10 @@ package control
 
 import (
 	"context"
-	"fmt"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/stale"
 	"ftagent/internal/leader/view"
 )
@@ -27,11 +26,7 @@ func checkNotLastCopy(v *ft.View, pair string) error {
 	if protected == nil || protected.DeletedOn == "" {
 		return nil
 	}
-	return &ft.Fault{
-		Code: ft.FaultInput, Text: fmt.Sprintf("%s is no longer defined on %s, so its replica may be its last copy", name, protected.DeletedOn),
-		Hint: fmt.Sprintf("ftctl failover %s --force starts it from the replica; ftctl unprotect %s removes the replica with all its data",
-			view.NameInCommands(v, name, protected.UUID), text.Shell(protected.UUID)),
-	}
+	return reasons.ReplicaMayBeLastCopy.With(name, protected.DeletedOn, view.NameInCommands(v, name, protected.UUID), protected.UUID).Fault(ft.FaultInput)
 }
 
 // removeReplicas removes the replicas of a deleted guest.
@@ -39,13 +34,12 @@ func checkNotLastCopy(v *ft.View, pair string) error {
 // is gone, it deletes the guest's failover record too.
 func (l *Controller) removeReplicas(ctx context.Context, v *ft.View, pair, uuid string) error {
 	if record := l.FailoverRecord(pair); record.FailoverInProgress() {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is being started on %s", v.Snapshot.Called(pair), record.Failover.To)}
+		return reasons.RemovalDuringFailover.With(v.Snapshot.Called(pair), record.Failover.To).Fault(ft.FaultRefused)
 	}
 	removals := stale.Removals(new(l.Voter.Ledger()), v, uuid)
 	for _, removal := range removals {
 		if isOffline(v, removal.At) {
-			what := fmt.Sprintf("nothing was removed, because %s has a replica and is not responding", removal.At)
-			return &ft.Fault{Code: ft.FaultUnavailable, Text: what, Hint: "try again when that host is online", NotApplied: true}
+			return reasons.RemovalNeedsOfflineHost.With(removal.At).Fault(ft.FaultUnavailable).Unapplied()
 		}
 	}
 	if err := l.removeCopies(ctx, removals...); err != nil {

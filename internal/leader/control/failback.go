@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/control/lookup"
@@ -37,11 +38,11 @@ func (b API) Failback(ctx context.Context, r wire.FailbackRequest) (wire.Failbac
 	if err != nil || len(plan.Moves) == 0 {
 		return plan, err
 	}
-	if why := pauseReason(state.Ledger, time.Now()); why != "" {
-		return plan, &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "run ftctl resume to end the pause"}
+	if why := pauseReason(state.Ledger, time.Now()); !why.IsZero() {
+		return plan, why.Fault(ft.FaultRefused)
 	}
 	if state.Brake != nil {
-		return plan, &ft.Fault{Code: ft.FaultRefused, Text: "the mass-failure brake is on: " + state.Brake.Text, Hint: "run ftctl resume to confirm the loss"}
+		return plan, reasons.FailbackDuringBrake.With(state.Brake.Text).Fault(ft.FaultRefused)
 	}
 	if api.IsDryRun(ctx) || len(requests) == 0 {
 		return plan, nil
@@ -62,7 +63,7 @@ func (l *Controller) submitFailbacks(ctx context.Context) error {
 		}
 		tasks, err := l.Operations.Tasks()
 		state := l.StateWith(l.Voter.Ledger())
-		if pairs := failback.ToSubmit(state, tasks); err == nil && len(pairs) > 0 && pauseReason(state.Ledger, time.Now()) == "" {
+		if pairs := failback.ToSubmit(state, tasks); err == nil && len(pairs) > 0 && pauseReason(state.Ledger, time.Now()).IsZero() {
 			err = l.Operations.FailBackAutomatically(ctx, pairs)
 		}
 		if err != nil {
@@ -82,7 +83,7 @@ func (l *Controller) EndAutomaticFailbacks(ctx context.Context, uuids []string, 
 		if !record.Failback.Open() || !record.Failback.Auto || !slices.Contains(uuids, record.UUID) {
 			continue
 		}
-		change := ledger.EndFailback(record, ft.FailbackCancelled, "an operator's request has replaced it")
+		change := ledger.EndFailback(record, ft.FailbackCancelled, reasons.FailbackReplacedByRequest.With().String())
 		if record.Host == record.Failback.To {
 			change = ledger.EndFailback(record, ft.FailbackDone, "")
 		}
@@ -116,7 +117,7 @@ func checkFailbackRequest(v *ft.View, r wire.FailbackRequest) error {
 			return lookup.NoPair(v, pair)
 		}
 		if v.ProtectedPair(pair) == nil {
-			return lookup.BadInput("%s is a replicated pair, which has no preferred host", pair)
+			return reasons.PairHasNoPreferredHost.With(pair).Fault(ft.FaultInput)
 		}
 	}
 	return nil
@@ -151,7 +152,7 @@ func (l *Controller) cancelFailbacks(ctx context.Context, o wire.Operation) (str
 	var changes []ledger.FailbackChange
 	for _, record := range committed.FailoverRecords {
 		if record.Failback.Open() && slices.Contains([]string{"", record.Pair}, o.Switchover) {
-			change := ledger.EndFailback(record, ft.FailbackCancelled, "an operator has cancelled it")
+			change := ledger.EndFailback(record, ft.FailbackCancelled, reasons.FailbackCancelledByOperator.With().String())
 			change.Failback.Failures = record.Failback.Failures + 1 // Otherwise auto.failback would begin again at once.
 			changes = append(changes, change)
 		}

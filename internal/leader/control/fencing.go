@@ -3,12 +3,12 @@ package control
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
@@ -37,16 +37,13 @@ func (b API) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, error) {
 	for _, d := range b.DevicesOf(h) {
 		resp.Devices = append(resp.Devices, ft.FenceDevice{Agent: d.Agent})
 	}
-	refused := func(why, hint string) *ft.Fault {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s was not switched off: %s", h, why), Hint: hint}
-	}
 	switch {
 	case h == b.Host:
-		resp.Refused = refused("it is the leader, and cannot switch off its own host", "choose another leader with ftctl leader transfer, then try again")
+		resp.Refused = reasons.FenceOfLeader.With(h).Fault(ft.FaultRefused)
 	case !b.MajorityWithout(h):
-		resp.Refused = refused("without it there is no majority of the voters, so its guests could not start elsewhere", "start the agents of the other voters: ftctl doctor names them")
+		resp.Refused = reasons.FenceCostsMajority.With(h).Fault(ft.FaultRefused)
 	case len(resp.Devices) == 0:
-		resp.Refused = refused(fmt.Sprintf("the leader %s has no fence device for it", b.Host), "add a [[fence]] to ftagent.toml on all voters")
+		resp.Refused = reasons.LeaderHasNoFenceDevice.With(h, b.Host).Fault(ft.FaultRefused)
 	}
 	for _, g := range host.Guests {
 		if !g.State.Active() || host.Off {
@@ -65,7 +62,7 @@ func (b API) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, error) {
 		// The ledger drops its record of a fence when the host is seen again, which means that it is not off.
 		if committed := b.Voter.Ledger(); f.Phase == ft.FenceOff && committed.Controls.Fence(h) == nil {
 			resp.Phase = ft.FenceFailed
-			resp.Detail = f.Detail + " reported that it is off, but it has been seen since: see ftctl events --kind operator"
+			resp.Detail = reasons.SeenSinceFence.With(f.Detail).String()
 		}
 	}
 	return resp, nil

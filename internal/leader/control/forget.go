@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/contact"
 	"ftagent/internal/leader/control/lookup"
@@ -53,20 +54,14 @@ func (l *Controller) mayForget(committed ledger.Ledger, h ft.HostID) error {
 		return lookup.NoHost(&v, h)
 	}
 	if hv != nil && hv.State != ft.StateDead {
-		return &ft.Fault{
-			Code: ft.FaultRefused, Text: fmt.Sprintf("%s is %v: only a host that is dead can be forgotten", h, hv.State),
-			Hint: fmt.Sprintf("to keep replicas away from it, use ftctl cordon %s; to move them away, ftctl drain %s", h, h),
-		}
+		return reasons.ForgetOfLiveHost.With(h, hv.State).Fault(ft.FaultRefused)
 	}
 	if pair := contact.HeartbeatsFrom(&v, h); pair != "" {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not gone: %s is still running there, and is writing to its replica", h, pair), Hint: fmt.Sprintf("start the agent on %s, or repair its network", h)}
+		return reasons.ForgetOfWritingHost.With(h, pair).Fault(ft.FaultRefused)
 	}
 	unreachableFor := l.Newest().SilenceOf(time.Now(), &v, h)
 	if required := max(forgetMinSilence, l.cfg().Failover.PromoteAfter); unreachableFor < required {
-		return &ft.Fault{
-			Code: ft.FaultRefused, Text: fmt.Sprintf("%s may have responded %v ago: a host can be forgotten only after the leader %s has had no contact with it for %v", h, unreachableFor.Round(time.Second), l.Host, required),
-			Cause: ft.CauseTooEarly, Hint: fmt.Sprintf("try again in %v", (required - unreachableFor).Round(time.Second)),
-		}
+		return reasons.ForgetTooEarly.With(h, unreachableFor.Round(time.Second), l.Host, required, (required - unreachableFor).Round(time.Second)).Fault(ft.FaultRefused).WithCause(ft.CauseTooEarly)
 	}
 	return nil
 }
@@ -105,7 +100,7 @@ func (l *Controller) stillWaitingNotes(committed ledger.Ledger, h ft.HostID) (li
 		if !open || committed.Controls.Forgot(other) || otherIsAlive {
 			continue
 		}
-		lines = append(lines, fmt.Sprintf("move %d, %v, is still waiting for %s: run ftctl forget %s if that host is also permanently lost", m.ID, m, other, other))
+		lines = append(lines, reasons.MoveAwaitsOtherHost.With(m.ID, m, other).String())
 	}
 	return lines
 }
@@ -116,7 +111,7 @@ func (l *Controller) voterNotes(h ft.HostID) []string {
 	if !slices.Contains(l.VoterHosts(), h) {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s is a voter, and still counts as a failed voter: run ftctl voters replace %s NEW", h, h)}
+	return []string{reasons.ForgottenVoter.With(h).String()}
 }
 
 // orphanedMoveAlarms returns an alarm for each open move of which both hosts are dead, so that no live host knows its result.
@@ -132,7 +127,7 @@ func orphanedMoveAlarms(run *ft.Run, v *ft.View) (out []ft.Alarm) {
 		if run.Moves[i].Phase == ft.MoveIntent && dead(m.From) && dead(m.To) {
 			out = append(out, ft.Alarm{
 				Code: ft.AlarmStuck, Pair: m.Pair,
-				Text: fmt.Sprintf("move %d, %v, and its plan are blocked until one of the move's hosts is online again: if both are permanently lost, run ftctl forget HOST for each", m.ID, m),
+				Text: reasons.MoveHasNoLiveHost.With(m.ID, m).String(),
 			})
 		}
 	}

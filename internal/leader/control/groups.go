@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
 )
@@ -144,7 +145,7 @@ func groupMetadata(v *ft.View, s ft.GroupSet) (*ft.GroupMetadata, error) {
 		}
 		// Look the guest up in the snapshot, because its own metadata may be out of date or not reported yet.
 		if group := v.Snapshot.GroupOf(g.UUID); group != nil && group.Name != s.Name {
-			return nil, lookup.BadInput("guest %s on %s is in group %s: first run ftctl group unset %s, or remove the guest from that group", g.Name, at, group.Name, group.Name)
+			return nil, reasons.InOtherGroup.With(g.Name, at, group.Name).Fault(ft.FaultInput)
 		}
 		m.Members = append(m.Members, ft.GroupGuest{UUID: g.UUID, Name: g.Name, Pinned: slices.Contains(s.Pinned, name)})
 	}
@@ -183,7 +184,7 @@ func guestNamed(v *ft.View, name string) (*ft.Guest, ft.HostID, error) {
 			switch {
 			case g.Name != domain:
 			case found != nil && found.UUID != g.UUID:
-				return nil, "", lookup.BadInput("there is a guest %s on %s and on %s: specify it as %s", domain, at, hv.Host, text.Shell(string(at)+"/"+domain))
+				return nil, "", reasons.NameNeedsHost.With(domain, at, hv.Host, text.Shell(string(at)+"/"+domain)).Fault(ft.FaultInput)
 			case found == nil || g.State.Active():
 				found, at = g, hv.Host
 			}

@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/control/backups"
@@ -57,7 +58,7 @@ func (l *Controller) changeGuest(ctx context.Context, v *ft.View, orders ft.Star
 		return order, "", noRecordYet(v, change.Pair)
 	}
 	if record.UUID != change.UUID || record.Unprotected {
-		return order, "", &ft.Fault{Code: ft.FaultRefused, Text: v.Snapshot.Called(change.Pair) + " is no longer protected", NotApplied: true}
+		return order, "", reasons.ProtectionHasEnded.With(v.Snapshot.Called(change.Pair)).Fault(ft.FaultRefused).Unapplied()
 	}
 	if order, err = checkedStart(v, orders, ft.StartChange{Pair: change.Pair, Start: record.Start}, change.Start); err != nil {
 		return order, "", err

@@ -3,13 +3,12 @@ package control
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/allowedhosts"
 	"ftagent/internal/leader/control/lookup"
@@ -36,13 +35,15 @@ func (l *Controller) changeHosts(ctx context.Context, v *ft.View, pair string, r
 	described := r.Hosts
 	described.Allowed, described.Preferred = &hosts.Allowed, &hosts.Preferred
 	resp := wire.OperationResponse{Changed: change != nil, Target: pair, Text: r.Guest + " " + described.Text()}
+	var note ft.Reason
 	if p := ft.PairByName(v.Snapshot.Pairs, pair); p != nil {
-		resp.Note = outsideAllowedNote(&v.Snapshot, *p, hosts.Allowed)
+		note = outsideAllowedNote(&v.Snapshot, *p, hosts.Allowed)
 	}
 	isExcluded := func(h ft.Host) bool { return h.Name == hosts.Preferred && !hosts.Allowed.Permits(&h) }
 	if slices.ContainsFunc(v.Snapshot.Hosts, isExcluded) {
-		resp.Note = strings.TrimPrefix(fmt.Sprintf("%s; its preferred host, %s, is not allowed, so choose another one", resp.Note, hosts.Preferred), "; ")
+		note = ft.JoinReasons("; ", note, reasons.PreferredHostExcluded.With(hosts.Preferred))
 	}
+	resp.Note = note.String()
 	if api.IsDryRun(ctx) {
 		return resp, nil
 	}
@@ -99,7 +100,7 @@ func (l *Controller) hostsChangeOf(v *ft.View, pair string, r wire.ProtectReques
 
 // noRecordYet returns the refusal to change a guest that has no failover record.
 func noRecordYet(v *ft.View, pair string) error {
-	return &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state has no record of " + v.Snapshot.Called(pair) + " yet", Hint: "try again when it is running", NotApplied: true}
+	return reasons.GuestNotRecordedYet.With(v.Snapshot.Called(pair)).Fault(ft.FaultUnavailable).Unapplied()
 }
 
 // storeHosts commits a change, which may be nil, together with an event that describes it.
@@ -112,15 +113,14 @@ func (l *Controller) storeHosts(ctx context.Context, v *ft.View, change *ledger.
 	return loop.WriteFault(l.Write(ctx, entry), "the allowed and preferred hosts were changed")
 }
 
-// outsideAllowedNote returns a sentence that names the copies of a guest that a restriction excludes. It returns an empty string
-// if there are none.
-func outsideAllowedNote(s *ft.Snapshot, pair ft.Pair, allowed ft.AllowedHosts) string {
+// outsideAllowedNote names the copies of a guest that a restriction excludes. It returns no reason if there are none.
+func outsideAllowedNote(s *ft.Snapshot, pair ft.Pair, allowed ft.AllowedHosts) ft.Reason {
 	pair.AllowedHosts = allowed
 	hosts := pair.DisallowedHosts(s.Hosts)
 	if len(hosts) == 0 {
-		return ""
+		return ft.Reason{}
 	}
-	return fmt.Sprintf("it %s; run ftctl rebalance to move it", allowedhosts.DescribeOutside(&pair, hosts))
+	return reasons.CopiesToMoveToAllowedHosts.With(allowedhosts.DescribeOutside(&pair, hosts))
 }
 
 // firstHostsChange returns the change that accompanies the beginning of a guest's protection. It returns nil if the guest has the

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -88,11 +89,11 @@ func (b API) Transfer(ctx context.Context, r wire.TransferRequest) (wire.LeaderI
 	case r.To == b.Host:
 		return b.Leader(ctx)
 	case r.To != "" && !slices.Contains(voters, r.To):
-		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultInput, Text: string(r.To) + " does not vote, so it cannot lead", Hint: "the voters are " + text.List(voters)}
+		return wire.LeaderInfo{}, reasons.NewLeaderIsNoVoter.With(r.To, text.List(voters)).Fault(ft.FaultInput)
 	case len(voters) == 1:
-		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(b.Host) + " is the only voter, so no other host can lead", Hint: "ftctl voters add"}
+		return wire.LeaderInfo{}, reasons.NoOtherVoter.With(b.Host).Fault(ft.FaultRefused)
 	case r.To != "" && !b.IsAlive(r.To):
-		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(r.To) + " is not alive, so it cannot lead", Hint: "see ftctl hosts"}
+		return wire.LeaderInfo{}, reasons.NewLeaderNotAlive.With(r.To).Fault(ft.FaultRefused)
 	}
 	if err := api.StopDryRun(ctx); err != nil {
 		return wire.LeaderInfo{}, err
@@ -102,7 +103,7 @@ func (b API) Transfer(ctx context.Context, r wire.TransferRequest) (wire.LeaderI
 	changed, done := l.watch()
 	defer done()
 	if err := b.Voter.Transfer(ctx, r.To); err != nil {
-		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error(), Hint: "run ftctl leader to see which host leads"}
+		return wire.LeaderInfo{}, reasons.HandoverOfLeadershipFailed.With(err).Fault(ft.FaultUnavailable)
 	}
 	l.log.Info().Str("to", string(r.To)).Str("by", r.By).Msg("handing over leadership")
 	for {
@@ -111,7 +112,7 @@ func (b API) Transfer(ctx context.Context, r wire.TransferRequest) (wire.LeaderI
 		}
 		select {
 		case <-ctx.Done():
-			return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "leadership was handed over, but no new leader is known yet", Hint: "run ftctl leader to see which host leads"}
+			return wire.LeaderInfo{}, reasons.NewLeaderUnknown.With().Fault(ft.FaultUnavailable)
 		case <-changed:
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
@@ -39,13 +40,13 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 		return lookup.BadInput("separate_by of pair %s: %v", p.Name, err)
 	}
 	if p.Primary.Host == p.Secondary.Host {
-		return lookup.BadInput("both guests are on %s: the primary and the secondary of a pair must run on different hosts", p.Primary.Host)
+		return reasons.PairOnOneHost.With(p.Primary.Host).Fault(ft.FaultInput)
 	}
 	v := l.View()
 	committed := b.Voter.Ledger()
 	record := committed.FailoverRecord(p.Name)
 	if record.FailoverInProgress() {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("a failover of %s to %s is under way", p.Name, record.Failover.To), Hint: "see ftctl events --kind failover"}
+		return reasons.PairChangeDuringFailover.With(p.Name, record.Failover.To).Fault(ft.FaultRefused)
 	}
 	primary, err := findPairableGuest(&v, p.Name, p.Primary)
 	if err != nil {
@@ -97,7 +98,7 @@ func checkNoOtherInstance(v *ft.View, record ft.FailoverRecord, pair string, uui
 			formerPrimary := hv.State == ft.StateDead && record.Replicated && g.UUID != record.UUID
 			inPair := g.Pair != nil && g.Pair.Name == pair
 			if inPair && !slices.Contains(uuids, g.UUID) && !formerPrimary {
-				return lookup.BadInput("guest %s on %s is already the %v of pair %s: first run ftctl pair unset %s", g.Name, hv.Host, g.Pair.Role, pair, pair)
+				return reasons.PairHasOtherGuest.With(g.Name, hv.Host, g.Pair.Role, pair).Fault(ft.FaultInput)
 			}
 		}
 	}
@@ -168,14 +169,14 @@ func findPairableGuest(v *ft.View, pair string, instance ft.Instance) (ft.Guest,
 		return ft.Guest{}, lookup.NoHost(v, instance.Host)
 	}
 	if !hv.Known {
-		return ft.Guest{}, lookup.BadInput("%s has not reported its guests to the leader yet", instance.Host)
+		return ft.Guest{}, reasons.PairsHostUnreported.With(instance.Host).Fault(ft.FaultInput)
 	}
 	for _, g := range hv.Guests {
 		if g.Name != instance.Domain {
 			continue
 		}
 		if g.Pair != nil && g.Pair.Name != pair {
-			return ft.Guest{}, lookup.BadInput("guest %s on %s is the %v of pair %s: remove the pair first (ftctl pair unset)", g.Name, instance.Host, g.Pair.Role, g.Pair.Name)
+			return ft.Guest{}, reasons.InOtherPair.With(g.Name, instance.Host, g.Pair.Role, g.Pair.Name).Fault(ft.FaultInput)
 		}
 		return g, nil
 	}

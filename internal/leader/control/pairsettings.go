@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 )
@@ -37,7 +38,7 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 		case r.Kind != ft.MechanismReplicated && r.Kind != kind:
 			return resp, nil
 		case r.RequireWatchdog && !kind.Has(ft.DiskReplica):
-			return resp, lookup.BadInput("--require-watchdog is for mirrored guests")
+			return resp, reasons.WatchdogNeedsMirror.With().Fault(ft.FaultInput)
 		}
 		if err := checkLogMode(r.ActivityLog, instance.settings.Mechanism); err != nil {
 			return resp, err
@@ -67,7 +68,7 @@ func checkLogMode(mode ft.LogMode, kind ft.Mechanism) error {
 		return lookup.BadInput("--activity-log: %v", err)
 	}
 	if mode != "" && !kind.Has(ft.DiskReplica) {
-		return lookup.BadInput("--activity-log is for mirrored guests")
+		return reasons.ActivityLogNeedsMirror.With().Fault(ft.FaultInput)
 	}
 	return nil
 }

@@ -3,11 +3,12 @@ package control
 import (
 	"context"
 	"errors"
-	"fmt"
+	"strconv"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
@@ -50,7 +51,7 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 		return ft.Plan{}, err
 	}
 	if protected := v.ProtectedPair(r.Unprotect); protected != nil && protected.LostMetadata {
-		return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Text: protected.Protection.Reason, Hint: "then it can be unprotected"}
+		return ft.Plan{}, reasons.UnprotectNeedsMetadata.With(protected.Protection.Why).Fault(ft.FaultInput)
 	}
 	if l.isOffOnPrimaryHost(&v, r.Unprotect) { // No order can act on a guest that is shut off, so the plan is empty and UnsetPair does all the work.
 		return emptyPlan(&v)
@@ -77,10 +78,7 @@ func checkSettled(v *ft.View) error {
 	if v.Unsettled == "" {
 		return nil
 	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, Cause: ft.CauseUnsettled, Text: "cannot create a plan while the view is not settled: " + v.Unsettled,
-		Hint: "try again in a moment; ftctl status shows what is missing",
-	}
+	return reasons.PlanUnsettled.With(v.Unsettled).Fault(ft.FaultRefused).WithCause(ft.CauseUnsettled)
 }
 
 // Plans lists the stored plans that may be applied, and the runs of earlier plans.
@@ -113,7 +111,7 @@ func (b API) Plan(_ context.Context, id string) (ft.Plan, error) {
 }
 
 func unknownPlan(id string) error {
-	return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no plan %q is stored: see ftctl plan list", id), Hint: "create a new plan: ftctl rebalance --dry-run"}
+	return reasons.UnknownPlan.With(strconv.Quote(id)).Fault(ft.FaultInput)
 }
 
 // Apply starts a run of a stored plan.
@@ -147,8 +145,8 @@ func (l *Controller) mayStart(committed ledger.Ledger, p ft.StoredPlan) error {
 	if run := committed.Run; run != nil && run.Outcome == ft.RunRunning {
 		return switchover.BusyFault(run)
 	}
-	if why := pauseReason(committed, time.Now()); why != "" {
-		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "run ftctl resume to end the pause"}
+	if why := pauseReason(committed, time.Now()); !why.IsZero() {
+		return why.Fault(ft.FaultRefused)
 	}
 	v := l.View()
 	return moves.CheckPlan(&v, p.Plan, p.Pairs)
@@ -162,11 +160,10 @@ func byWhom(by string) string {
 	return " by " + by
 }
 
-// pauseReason returns a sentence that says who has paused the cluster and until when. It returns an empty string if the cluster is
-// not paused.
-func pauseReason(l ledger.Ledger, now time.Time) string {
+// pauseReason says who has paused the cluster and until when. It returns no reason if the cluster is not paused.
+func pauseReason(l ledger.Ledger, now time.Time) ft.Reason {
 	if p := l.Controls.Pause; p != nil && !p.Over(now) {
-		return p.String()
+		return reasons.RequestDuringPause.With(p)
 	}
-	return ""
+	return ft.Reason{}
 }

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/control/lookup"
@@ -39,7 +39,7 @@ func (b API) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse
 		err = restores.CheckPowerDuringRollback(&v, host, guest.UUID)
 	}
 	if err == nil && r.Do == wire.PowerReboot && !guest.State.Active() {
-		err = &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is off on %s", guest.Called(), host), Hint: "ftctl start " + text.Shell(guest.Called())}
+		err = reasons.RebootOfOffGuest.With(guest.Called(), host).Fault(ft.FaultRefused)
 	}
 	if err == nil && isStart {
 		var done func()

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/preflight"
@@ -27,14 +28,14 @@ func (b API) Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflig
 		}
 		isGroupMember := i >= len(v.Snapshot.Pairs) // Movable lists the members of groups after the pairs.
 		if p.Primary == nil && !isGroupMember || len(p.Secondaries) == 0 {
-			return ft.Preflight{}, lookup.BadInput("%s or its %s was not found: there is nothing to move", p.Name, phrase.Secondary(p.Mechanism))
+			return ft.Preflight{}, reasons.NothingToMove.With(p.Name, phrase.Secondary(p.Mechanism)).Fault(ft.FaultInput)
 		}
 		if v.Host(r.To) == nil {
 			return ft.Preflight{}, lookup.NoHost(&v, r.To)
 		}
 		from := cmp.Or(r.From, moves.Replaced(&v, &p, r.To))
 		if !p.HasSecondaryOn(from) {
-			return ft.Preflight{}, lookup.BadInput("%s has no replica on %s", p.Called(), from)
+			return ft.Preflight{}, reasons.NoReplicaToMove.With(p.Called(), from).Fault(ft.FaultInput)
 		}
 		o := preflight.OrderOf(&v, p, ft.Move{Pair: p.Name, Domain: p.FirstSecondary().Domain, From: from, To: r.To, Kind: ft.KindMove, Unpaired: isGroupMember})
 		list, err := b.peers.Preflight(ctx, o)

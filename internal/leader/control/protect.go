@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
@@ -49,10 +49,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	case existing.LostMetadata: // The guest's definition was replaced by one without our metadata, so the pair begins again.
 		r.Guest = cmp.Or(lookup.UnpairedGuestName(&v, existing.UUID), r.Guest)
 	case l.protectionHasEnded(existing.Pair): // Refuse for now, because a new secondary could get the generation of a lost one.
-		return wire.Protecting{}, &ft.Fault{
-			Code: ft.FaultRefused, Text: fmt.Sprintf("the protection of %s is being removed, and its host has not confirmed the removal yet", r.Guest),
-			Hint: "try again when that host has been up for a few seconds",
-		}
+		return wire.Protecting{}, reasons.ProtectionBeingRemoved.With(r.Guest).Fault(ft.FaultRefused)
 	default:
 		return l.changeProtected(ctx, &v, existing.Pair, r)
 	}
@@ -68,7 +65,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	}
 	// Refuse if a replicated pair has this name, because commands could not tell the guest from that pair.
 	if p := ft.PairByName(v.Snapshot.Pairs, g.Name); p != nil && !p.Mechanism.IsMirroredOrCOLO() {
-		return wire.Protecting{}, lookup.BadInput("there is already a %v pair %s: unset it first", p.Mechanism, p.Name)
+		return wire.Protecting{}, reasons.PairHasGuestsName.With(p.Mechanism, p.Name).Fault(ft.FaultInput)
 	}
 	if r.Kind, err = l.kindOrDefault(r.Kind); err != nil {
 		return wire.Protecting{}, err
@@ -77,7 +74,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		return wire.Protecting{}, err
 	}
 	if r.RequireWatchdog && !r.Kind.Has(ft.DiskReplica) {
-		return wire.Protecting{}, lookup.BadInput("--require-watchdog is for mirrored guests")
+		return wire.Protecting{}, reasons.WatchdogNeedsMirror.With().Fault(ft.FaultInput)
 	}
 	pair := preflight.AsPair(lookup.NewPairNames(&v).NameFor(g), host, g.CountedAs(r.Kind), r.Separation, r.SeparateBy)
 	pair.Mechanism = r.Kind
@@ -98,8 +95,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		return wire.Protecting{}, err
 	}
 	if spec.Restart && r.Rule != "" {
-		hint := "ftctl protect " + text.Shell(g.Name) + " --kind mirror --restart"
-		return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: "it needs a new QEMU process, because " + spec.Why, Hint: hint}
+		return wire.Protecting{}, reasons.RuleCannotRestart.With(spec.Why, g.Name).Fault(ft.FaultRefused)
 	}
 	resp := wire.Protecting{Pair: pair.Name, Kind: r.Kind, Host: host, Restart: spec.Restart, Why: spec.Why, Notes: protectNotes(spec, host)}
 	if resp.Start, err = l.wantedStart(&v, pair.Name, ft.StartOrder{}, r.Start); err != nil {
@@ -108,10 +104,10 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if !hosts.NoClients && len(spec.LocalNetworks) > 0 {
 		resp.LocalNetworks = spec.LocalNetworks
 		resp.Notes = append(resp.Notes, ft.LocalNetworksText(spec.LocalNetworks),
-			"it will be degraded unless it has an address hook, or you state with --no-clients that no client needs its address")
+			reasons.WillNeedAddressHook.With().String())
 	}
-	if note := outsideAllowedNote(&v.Snapshot, pair, hosts.Allowed); note != "" {
-		resp.Notes = append(resp.Notes, note)
+	if note := outsideAllowedNote(&v.Snapshot, pair, hosts.Allowed); !note.IsZero() {
+		resp.Notes = append(resp.Notes, note.String())
 	}
 	resp.Notes = append(resp.Notes, view.NotesOnDeletedNamesakes(&v, g)...)
 	if r.Check {
@@ -205,7 +201,7 @@ func (l *Controller) endProtection(ctx context.Context, v *ft.View, pair string)
 	if err := l.WriteAll(ctx, entries); err != nil {
 		return loop.WriteFault(err, pair+" is no longer to be protected")
 	}
-	_, err = l.withdrawRequests(ctx, "its protection was ended", func(name string) bool { return name == pair })
+	_, err = l.withdrawRequests(ctx, reasons.RequestEndedWithProtection.With(), func(name string) bool { return name == pair })
 	return err
 }
 
@@ -213,30 +209,28 @@ func (l *Controller) endProtection(ctx context.Context, v *ft.View, pair string)
 // request asks for different settings.
 func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, r wire.ProtectRequest) (wire.Protecting, error) {
 	name := r.Guest
-	quoted := text.Shell(r.Guest)
 	for _, p := range v.Snapshot.Pairs {
 		if p.Name != pair {
 			continue
 		}
 		if p.Conflict == "" && p.Primary == nil {
-			why := fmt.Sprintf("%s cannot get a replica now, because it is not known to be running; %s", name, v.ProtectedPair(pair).Protection.Reason)
-			return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "see ftctl status " + quoted}
+			return wire.Protecting{}, reasons.ReplicaNeedsRunningGuest.With(name, v.ProtectedPair(pair).Protection.Why).Fault(ft.FaultRefused)
 		}
 		if p.Conflict != "" {
-			return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is in conflict: %s", name, p.Conflict), Hint: "see ftctl status"}
+			return wire.Protecting{}, reasons.ProtectInConflict.With(name, p.Conflict).Fault(ft.FaultRefused)
 		}
 		resp := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.FirstSecondary()}
 		// MechanismReplicated means "not set" here.
 		if r.Kind != ft.MechanismReplicated && r.Kind != p.Mechanism {
-			return resp, lookup.BadInput("%s is %s. For another kind of protection, first run ftctl unprotect %s", name, phrase.Kind(p.Mechanism), quoted)
+			return resp, reasons.ProtectedAsOtherKind.With(name, phrase.Kind(p.Mechanism)).Fault(ft.FaultInput)
 		}
 		otherLevel := r.Separation != ft.LevelUnset && r.Separation != p.Separation
 		otherLabels := len(r.SeparateBy) > 0 && !slices.Equal(r.SeparateBy, p.SeparateBy)
 		if otherLevel || otherLabels {
-			return resp, lookup.BadInput("%s is already protected, and keeps its separation. To change that, run ftctl protect again", name)
+			return resp, reasons.ProtectedWithOtherSeparation.With(name).Fault(ft.FaultInput)
 		}
 		if r.RequireWatchdog && !v.ProtectedPair(p.Name).Protection.RequireWatchdog {
-			return resp, lookup.BadInput("%s is already protected, without --require-watchdog. To change that, run ftctl protect again", name)
+			return resp, reasons.ProtectedWithoutWatchdog.With(name).Fault(ft.FaultInput)
 		}
 		if protected := v.ProtectedPair(p.Name); protected != nil && protected.Protection.State == ft.ProtectionUnprotected {
 			resp.Secondary = nil // The ledger has marked the secondary as outdated, but the guest's host has not reported that yet.
@@ -254,7 +248,7 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		resp.Restart = spec.Restart
 		resp.Why = spec.Why
 		if resp.Restart {
-			resp.Stays = "it is protected, so it cannot be migrated"
+			resp.Stays = reasons.ProtectedStays.With().String()
 		}
 		return resp, err
 	}
@@ -275,8 +269,7 @@ func isReplica(g *ft.Guest) bool {
 // readGuest asks a guest's host to read the guest's definition, and to say what protecting it with this kind of pair involves.
 func (l *Controller) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest, kind ft.Mechanism) (ft.GuestSpec, error) {
 	if hv := v.Host(host); hv != nil && hv.State == ft.StateDead { // A request would only run into its time limit.
-		message := fmt.Sprintf("%s cannot be protected now, because its host, %s, is dead", g.Name, host)
-		return ft.GuestSpec{}, &ft.Fault{Code: ft.FaultUnavailable, NotApplied: true, Text: message, Hint: "try again when that host is online"}
+		return ft.GuestSpec{}, reasons.ProtectOnDeadHost.With(g.Name, host).Fault(ft.FaultUnavailable).Unapplied()
 	}
 	if refusal := preflight.UnsupportedOnHost(v, host, kind); refusal != nil {
 		return ft.GuestSpec{}, refusal

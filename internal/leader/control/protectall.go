@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/preflight"
@@ -112,13 +113,14 @@ func (x *protectSurvey) addHost(h int) {
 		}
 		g = g.CountedAs(x.request.Kind)
 		p := wire.Protectable{Guest: g.Name, Kind: x.request.Kind, MemoryMiB: g.Demand.MemoryMiB, DiskGiB: g.CopyGiB}
-		p.Why, p.Remedy = x.ineligibleReason(host, &g)
+		why := x.ineligibleReason(host, &g)
+		p.Why, p.Remedy = why.String(), why.Remedy()
 		if !g.State.Active() && !x.request.Stopped {
 			p.State = wire.EligibilityOff
 		}
 		pair := x.names.NameFor(g)
 		add(p, pair)
-		if p.Why == "" && !slices.Contains(x.request.Without, g.Name) {
+		if why.IsZero() && !slices.Contains(x.request.Without, g.Name) {
 			x.planned = append(x.planned, plannedPair(pair, host.Name, g, x.request))
 		}
 	}
@@ -132,29 +134,29 @@ func lacksSecondary(p *ft.Pair) bool {
 }
 
 // ineligibleReason returns why a guest cannot be protected regardless of the free capacity, and what the operator can do about it. It
-// returns empty strings if the guest can be protected.
-func (x *protectSurvey) ineligibleReason(host *ft.Host, g *ft.Guest) (why, remedy string) {
+// returns no reason if the guest can be protected.
+func (x *protectSurvey) ineligibleReason(host *ft.Host, g *ft.Guest) ft.Reason {
 	switch activeHosts := x.activeOn[g.Name]; {
 	case host.State != ft.StateAlive:
-		return fmt.Sprintf("%s is %v", host.Name, host.State), ""
+		return reasons.GuestsHostNotAlive.With(host.Name, host.State)
 	case host.Unable.Why(x.request.Kind) != "":
-		return fmt.Sprintf("%s %s", host.Name, host.Unable.Text()), ""
+		return reasons.GuestsHostUnable.With(host.Name, host.Unable.Text())
 	case g.PairError != "":
-		return "its metadata is malformed: " + g.PairError, "correct or remove it with virsh edit"
+		return reasons.MalformedMetadataDetail.With(g.PairError)
 	case g.State == ft.GuestShutOff && x.request.Stopped:
 		if _, _, err := lookup.FindUnprotected(x.view, wire.ProtectRequest{Guest: g.Name}); err != nil || lookup.FindProtected(x.view, g.Name) != nil {
-			return "another host has a guest with the same name", "rename or undefine one"
+			return reasons.NamesakeDefined.With()
 		}
 	case g.State == ft.GuestShutOff && x.request.Kind.Has(ft.DiskReplica):
-		return fmt.Sprintf("it is %v", g.State), "start it, or add --stopped"
+		return reasons.OffAndNotIncluded.With(g.State)
 	case isStarting(*g):
-		return "it is still starting, or is being migrated to this host", "try again when it runs"
+		return reasons.StartingOrArriving.With()
 	case g.State != ft.GuestRunning:
-		return fmt.Sprintf("it is %v", g.State), "start it"
+		return reasons.MustRunFirst.With(g.State)
 	case len(activeHosts) > 1:
-		return fmt.Sprintf("there is a guest %s on %s and on %s", g.Name, activeHosts[0], activeHosts[1]), "rename one"
+		return reasons.NamesakesActive.With(g.Name, activeHosts[0], activeHosts[1])
 	}
-	return "", ""
+	return ft.Reason{}
 }
 
 // plannedPair returns the pair that an unprotected guest would become under a request.

@@ -2,12 +2,12 @@ package control
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
@@ -28,8 +28,8 @@ func (b API) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.Repl
 	if len(r.Specs) == 0 {
 		return nil, lookup.BadInput("replicas: no guest was specified")
 	}
-	if why := pauseReason(l.Voter.Ledger(), time.Now()); why != "" {
-		return nil, &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "run ftctl resume to end the pause"}
+	if why := pauseReason(l.Voter.Ledger(), time.Now()); !why.IsZero() {
+		return nil, why.Fault(ft.FaultRefused)
 	}
 	var query wire.ReplicaQuery
 	v := l.View()
@@ -66,7 +66,7 @@ func (l *Controller) checkSpec(v *ft.View, spec ft.ReplicaSpec) error {
 	case p == nil && (!hasOwnRecord || l.protectionHasEnded(spec.Pair)):
 		return lookup.NoPair(v, spec.Pair)
 	case p != nil && !p.Mechanism.IsMirroredOrCOLO():
-		return lookup.BadInput("%s is a %v pair, and only a mirrored guest or a COLO pair gets a replica", p.Name, p.Mechanism)
+		return reasons.KindHasNoReplica.With(p.Name, p.Mechanism).Fault(ft.FaultInput)
 	case p != nil && spec.HostRequired:
 		return checkNoUniqueCopy(v, p, spec.Host)
 	}
@@ -79,7 +79,7 @@ func checkNoUniqueCopy(v *ft.View, p *ft.Pair, host ft.HostID) error {
 		return nil
 	}
 	if err := stale.CheckNoUniqueCopy(v, p.Primary.UUID, host); err != nil {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot get a replica on %s: %v", p.Called(), host, err)}
+		return reasons.ReplicaHostRefused.With(p.Called(), host, err).Fault(ft.FaultRefused)
 	}
 	return nil
 }
@@ -109,9 +109,9 @@ func (l *Controller) replicaCount(ctx context.Context, v *ft.View, spec ft.Repli
 	}
 	switch p, protected := ft.PairByName(v.Snapshot.Pairs, spec.Pair), v.ProtectedPair(spec.Pair); {
 	case protected == nil:
-		return 0, &ft.Fault{Code: ft.FaultUnavailable, Text: "the host of " + spec.Pair + " has not reported it yet", Hint: "try again", NotApplied: true}
+		return 0, reasons.PairNotReportedYet.With(spec.Pair).Fault(ft.FaultUnavailable).Unapplied()
 	case spec.Count > 1 && !p.Mechanism.Has(ft.DiskReplica):
-		return 0, lookup.BadInput("%s is a %v pair, and only a mirrored guest can have several replicas", p.Name, p.Mechanism)
+		return 0, reasons.KindHasOneReplica.With(p.Name, p.Mechanism).Fault(ft.FaultInput)
 	// The guest has had no replica since its protection began, because no newer generation (replica number) exists.
 	case spec.Count == 0 && p.Mechanism.Has(ft.DiskReplica) && protected.Protection.Generation <= max(record.LastKnown.BeganGeneration, record.LastKnown.EndedGeneration):
 		return l.cfg().Protect.Replicas, nil
@@ -136,12 +136,12 @@ func (b API) ReplicaProgress(_ context.Context, q wire.ReplicaQuery) ([]wire.Rep
 }
 
 // withdrawRequests withdraws the open requests for replicas of the pairs that match, and returns the names of those pairs.
-func (l *Controller) withdrawRequests(ctx context.Context, why string, matches func(pair string) bool) (pairs []string, err error) {
+func (l *Controller) withdrawRequests(ctx context.Context, why ft.Reason, matches func(pair string) bool) (pairs []string, err error) {
 	e := ledger.Entry{Kind: ledger.EntryObserved}
 	for _, r := range l.Voter.Ledger().Requests {
 		if r.Open() && matches(r.Pair) {
 			r.State = ft.RequestWithdrawn
-			r.Why = why
+			r.Why = why.String()
 			e.Requests = append(e.Requests, r)
 			pairs = append(pairs, r.Pair)
 		}
@@ -158,7 +158,7 @@ func (l *Controller) withdrawRequests(ctx context.Context, why string, matches f
 func (l *Controller) cancelWithRequests(ctx context.Context, o wire.Operation) (wire.OperationResponse, error) {
 	run := l.Voter.Ledger().Run
 	idle := run == nil || run.Outcome != ft.RunRunning
-	pairs, err := l.withdrawRequests(ctx, "its request was cancelled"+byWhom(o.By), func(pair string) bool {
+	pairs, err := l.withdrawRequests(ctx, reasons.RequestCancelled.With(byWhom(o.By)), func(pair string) bool {
 		if idle && o.Target == "" {
 			return true
 		}

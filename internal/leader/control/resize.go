@@ -4,12 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/restores"
 )
 
@@ -21,7 +22,7 @@ func (b API) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, er
 	}
 	v := l.View()
 	if h := v.Host(r.Host); h == nil || h.Guest(r.UUID) == nil {
-		return wire.Resized{}, lookup.BadInput("%q has no guest %q", r.Host, r.Guest)
+		return wire.Resized{}, reasons.HostHasNoSuchGuest.With(strconv.Quote(string(r.Host)), strconv.Quote(r.Guest)).Fault(ft.FaultInput)
 	}
 	if err := restores.CheckNoRollback(&v, r.Host, r.UUID); err != nil {
 		return wire.Resized{}, err

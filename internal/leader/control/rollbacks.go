@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
@@ -111,10 +112,7 @@ const retirementRounds = 3
 // retireCopies returns nil once the ledger allows no old copy of a lost guest to run. Only then may a host define the restored
 // guest. Otherwise an old copy on a host that returns could run alongside it.
 func (l *Controller) retireCopies(ctx context.Context, v *ft.View, r wire.RestoreRequest) error {
-	errTryAgain := &ft.Fault{
-		Code: ft.FaultUnavailable, Cause: ft.CauseCatchingUp, NotApplied: true,
-		Text: fmt.Sprintf("the old copies of %s are not retired yet", r.Guest), Hint: "try again",
-	}
+	errTryAgain := reasons.CopiesNotRetiredYet.With(r.Guest).Fault(ft.FaultUnavailable).WithCause(ft.CauseCatchingUp).Unapplied()
 	pair := lookup.NewPairNames(v).NameFor(ft.Guest{Name: r.Guest, UUID: r.UUID})
 	for range retirementRounds {
 		switch round, err := l.writeRetirementRound(ctx, v, r, pair); {

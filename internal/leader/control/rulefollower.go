@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/control/lookup"
@@ -118,7 +118,7 @@ func (l *Controller) checkRuleApplies(v *ft.View, host ft.HostID, g ft.Guest) er
 }
 
 // errRuleOvertaken is ledger.ErrRuleOvertaken as the result of a request.
-var errRuleOvertaken = &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseReplaced, Text: ledger.ErrRuleOvertaken.Error(), NotApplied: true}
+var errRuleOvertaken = reasons.RuleOvertaken.With().Fault(ft.FaultRefused).WithCause(ft.CauseReplaced).Unapplied()
 
 // pairOfMatch returns the pair that a guest would become under its rule.
 func pairOfMatch(v *ft.View, names lookup.PairNames, match rules.Match) ft.Pair {
@@ -136,16 +136,16 @@ func checkMatch(v *ft.View, match rules.Match) *ft.Fault {
 		return wire.Unsupported(match.Host)
 	}
 	if match.Guest.PairError != "" {
-		return &ft.Fault{Text: "its metadata is malformed", Hint: "correct or remove it with virsh edit"}
+		return reasons.MetadataUnreadable.With().Fault(ft.FaultFailed)
 	}
 	if p := ft.PairByName(v.Snapshot.Pairs, match.Guest.Name); p != nil && !p.Mechanism.IsMirroredOrCOLO() {
-		return &ft.Fault{Text: "a replicated pair has the same name", Hint: "rename the guest"}
+		return reasons.NamedLikeReplicatedPair.With().Fault(ft.FaultFailed)
 	}
 	for i := range v.Hosts {
 		host := &v.Hosts[i]
 		isNamesake := func(g ft.Guest) bool { return g.Name == match.Guest.Name && g.State.Active() && !isReplica(&g) }
 		if host.Host != match.Host && slices.ContainsFunc(host.Guests, isNamesake) {
-			return &ft.Fault{Text: fmt.Sprintf("a guest with the same name is running on %s", host.Host), Hint: "rename one"}
+			return reasons.NamesakeRunning.With(host.Host).Fault(ft.FaultFailed)
 		}
 	}
 	return nil

@@ -2,12 +2,13 @@ package control
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strconv"
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
@@ -59,7 +60,7 @@ func (l *Controller) previewRules(r wire.RuleRequest) (wire.RuleChanged, error) 
 	case [4]bool{false, true, false, false}:
 		rule, exists := committed.Rules.ByPattern(r.Remove)
 		if !exists {
-			return wire.RuleChanged{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no rule has the pattern %q", r.Remove), Hint: "see ftctl rule list"}
+			return wire.RuleChanged{}, reasons.UnknownRule.With(strconv.Quote(r.Remove)).Fault(ft.FaultInput)
 		}
 		return wire.RuleChanged{Changed: true, Rule: rule}, nil
 	case [4]bool{false, false, false, true}:

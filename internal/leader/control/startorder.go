@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/control/lookup"
@@ -62,7 +64,7 @@ func awaitedPairs(v *ft.View, pair string, guests []string) (pairs []string, _ e
 			}
 		}
 		if len(pairs) == before {
-			return nil, lookup.BadInput("--after %q: there is no such protected guest", guest)
+			return nil, reasons.UnknownAwaitedGuest.With(strconv.Quote(guest)).Fault(ft.FaultInput)
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(pairs))), nil

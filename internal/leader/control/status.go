@@ -2,14 +2,15 @@ package control
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/gossip"
 	"ftagent/internal/leader/archives"
@@ -133,11 +134,11 @@ func (b API) Run(_ context.Context, id string) (wire.RunView, error) {
 	}
 	run := b.Voter.Ledger().Run
 	if run == nil || id != "current" && run.Plan.ID != id {
-		text := fmt.Sprintf("plan %q has not been applied", id)
+		why := reasons.PlanNotApplied.With(strconv.Quote(id))
 		if id == "current" {
-			text = "no plan has been applied yet"
+			why = reasons.NoPlanApplied.With()
 		}
-		return wire.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: text, Hint: "apply one with: ftctl rebalance"}
+		return wire.RunView{}, why.Fault(ft.FaultInput)
 	}
 	return l.runView(run), nil
 }

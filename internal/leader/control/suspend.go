@@ -2,11 +2,11 @@ package control
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/control/lookup"
@@ -30,19 +30,19 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 	case pair == nil:
 		return suspension, lookup.NoPair(&v, r.Pair)
 	case !pair.Mechanism.Has(ft.Suspendable):
-		return suspension, lookup.BadInput("%s is a %v pair, not a mirrored guest", r.Pair, pair.Mechanism)
+		return suspension, reasons.KindNotSuspendable.With(r.Pair, pair.Mechanism).Fault(ft.FaultInput)
 	}
 	primary := pair.Primary
 	if primary == nil {
 		primary = assess.OffAt(time.Now(), l.StateWith(l.Voter.Ledger()), &v, r.Pair)
 	}
 	if primary == nil || isOffline(&v, primary.Host) {
-		return suspension, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s is down, or its host is not responding", r.Pair), Hint: "see ftctl status", NotApplied: true}
+		return suspension, reasons.SuspendOfDownGuest.With(r.Pair).Fault(ft.FaultUnavailable).Unapplied()
 	}
 	if r.ForS > 0 {
 		suspension.Until = time.Now().Add(time.Duration(r.ForS) * time.Second).Truncate(time.Second)
 		if err := switchover.CheckNotMoving(b.Voter.Ledger().Run, r.Pair); err != nil {
-			return suspension, &ft.Refusal{Code: ft.RefusedBusy, Detail: fmt.Sprintf("the replica of %s is being created or moved: %v", r.Pair, err)}
+			return suspension, &ft.Refusal{Code: ft.RefusedBusy, Detail: reasons.SuspendDuringMove.With(r.Pair, err).String()}
 		}
 	}
 	if err := api.StopDryRun(ctx); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/loop"
 )
@@ -35,7 +36,7 @@ func (l *Controller) StoreTasks(ctx context.Context, tasks ...ledger.Task) error
 // StopWork cancels the failbacks, the switchovers and the requests for replicas of some guests. It cancels the running plan too,
 // unless that also has work left for other guests. isMeant gets the name of a pair, or of a guest that is in none.
 func (l *Controller) StopWork(ctx context.Context, o wire.Operation, isMeant func(name string) bool) error {
-	_, err := l.withdrawRequests(ctx, "its request was cancelled"+byWhom(o.By), isMeant)
+	_, err := l.withdrawRequests(ctx, reasons.RequestCancelled.With(byWhom(o.By)), isMeant)
 	errs := []error{err}
 	for _, record := range l.Voter.Ledger().FailoverRecords {
 		isMoving := record.Failback.Open() || isSwitching(record) && !record.Diskless

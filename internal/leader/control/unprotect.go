@@ -2,14 +2,13 @@ package control
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -63,7 +62,7 @@ func (b API) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unpro
 	ctx, cancel := context.WithTimeout(ctx, finishUnprotectTimeout)
 	defer cancel()
 	if err := l.finishUnprotect(ctx, resp); err != nil && ctx.Err() != nil {
-		resp.Unfinished = "it has not answered yet"
+		resp.Unfinished = reasons.UnprotectUnanswered.With().String()
 	} else if err != nil {
 		resp.Unfinished = err.Error()
 	}
@@ -82,9 +81,9 @@ func (l *Controller) checkUnprotect(v *ft.View, name string) error {
 	case p == nil:
 		return lookup.NoPair(v, name)
 	case !p.Mechanism.IsMirroredOrCOLO():
-		return lookup.BadInput("%s is a %v pair, and only a mirrored guest or a COLO pair can be unprotected; ftctl pair unset %[1]s removes the metadata of its guests", name, p.Mechanism)
+		return reasons.KindNotUnprotectable.With(name, p.Mechanism).Fault(ft.FaultInput)
 	case p.Conflict != "":
-		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%s is in conflict, because %s", name, p.Conflict), Hint: "see ftctl status " + text.Shell(name)}
+		return reasons.UnprotectInConflict.With(name, p.Conflict).Fault(ft.FaultInput)
 	}
 	return l.checkNoRollback(v, name)
 }
@@ -126,7 +125,7 @@ func (l *Controller) finishUnprotect(ctx context.Context, target wire.Unprotecte
 		return nil
 	}
 	if !v.Host(record.PrimaryHost).Known {
-		return errors.New("it has not reported its guests yet")
+		return reasons.UnprotectAwaitsReport.With()
 	}
 	guest := lookup.GuestOn(&v, record.PrimaryHost, target.UUID)
 	if guest == nil || guest.IsReplica() {

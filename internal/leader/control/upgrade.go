@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/loop"
 	"ftagent/internal/leader/voters"
@@ -37,8 +38,7 @@ func (b API) FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.Ope
 		return wire.OperationResponse{}, err
 	}
 	if ahead := l.Ledgers(l.Voter.Ledger()).Ahead; ahead != "" {
-		text := fmt.Sprintf("%s has a longer record of the guests, and is about to take over as the leader", ahead)
-		return wire.OperationResponse{}, &ft.Fault{Code: ft.FaultUnavailable, Text: text, Hint: "try again in a minute", NotApplied: true}
+		return wire.OperationResponse{}, reasons.UpgradeAwaitsLongerRecord.With(ahead).Fault(ft.FaultUnavailable).Unapplied()
 	}
 	if err := api.StopDryRun(ctx); err != nil {
 		return wire.OperationResponse{}, err
@@ -81,24 +81,15 @@ func MayFinishUpgrade(set voters.Set, version int) error {
 	}
 	switch {
 	case len(unable) > 0:
-		return &ft.Fault{
-			Code: ft.FaultRefused, NotApplied: true, Hint: "upgrade ftagent on that host",
-			Text: "the upgrade cannot be finished while a host has not been upgraded: " + text.List(unable),
-		}
+		return reasons.UpgradeAwaitsHosts.With(text.List(unable)).Fault(ft.FaultRefused).Unapplied()
 	case len(absent) > 0:
-		remove := "ftctl voters remove"
-		for _, host := range absent {
-			remove += " " + text.Shell(host)
+		var others string
+		for _, host := range absent[1:] {
+			others += " " + text.Shell(host)
 		}
-		return &ft.Fault{
-			Code: ft.FaultRefused, NotApplied: true, Hint: "start its agent; if the host is permanently lost: " + remove,
-			Text: "the upgrade cannot be finished while a voter is down, because its version is not known: " + text.List(absent),
-		}
+		return reasons.UpgradeAwaitsVoters.With(text.List(absent), absent[0], others).Fault(ft.FaultRefused).Unapplied()
 	case len(ahead) > 0:
-		return &ft.Fault{
-			Code: ft.FaultUnavailable, NotApplied: true, Hint: "try again",
-			Text: fmt.Sprintf("%s has a more complete cluster state than the leader, and is about to become the leader", ahead[0]),
-		}
+		return reasons.UpgradeAwaitsCompleteState.With(ahead[0]).Fault(ft.FaultUnavailable).Unapplied()
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/control/lookup"
@@ -71,7 +72,7 @@ func (b API) Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification,
 	}
 	// The generation is the number that identifies a replica.
 	if r.Replica != "" && !r.Stop && verification.Generation != action.Order.Generation {
-		return ft.Verification{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: "another replica of " + r.Pair + " is being verified"}
+		return ft.Verification{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: reasons.OtherReplicaBeingVerified.With(r.Pair).String()}
 	}
 	if recent.beganAt == nil {
 		recent.beganAt = map[string]time.Time{}
@@ -86,7 +87,7 @@ func (b API) Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification,
 // until it has learned who leads, for example just after its restart.
 func forbiddenAsTemporary(err error) error {
 	if ft.HasCode(err, ft.FaultForbidden) {
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error(), Hint: "try again in a moment", NotApplied: true}
+		return reasons.HostDoesNotKnowLeader.With(err).Fault(ft.FaultUnavailable).Unapplied()
 	}
 	return err
 }

@@ -2,16 +2,15 @@ package control
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
-	"ftagent/internal/leader/control/voting"
 	"ftagent/internal/leader/voters"
 )
 
@@ -54,7 +53,7 @@ func (l *Controller) voterList() wire.Voters {
 			if server.Host == h && server.Votes {
 				voter.Votes = true
 				if reported && state.ServerID != server.ID {
-					voter.Note = "it was reinstalled, and has lost its copy of the cluster state"
+					voter.Note = reasons.VoterReinstalled.With().String()
 				}
 			}
 		}
@@ -62,13 +61,13 @@ func (l *Controller) voterList() wire.Voters {
 		offline := !reported || state.Leaving
 		switch {
 		case state.NotVotingReason != "":
-			voter.Note = "its copy of the cluster state cannot be used: " + state.NotVotingReason
+			voter.Note = reasons.VoterCopyUnusable.With(state.NotVotingReason).String()
 		case voter.Votes && !voter.Wanted:
-			voter.Note = "it is being removed from the voters"
+			voter.Note = reasons.VoterUnwanted.With().String()
 		case joining && len(set.Want) == 2 && offline:
-			voter.Note = "it will vote when it is online again"
+			voter.Note = reasons.VotesWhenOnline.With().String()
 		case joining:
-			voter.Note = "it does not vote yet"
+			voter.Note = reasons.NotVotingYet.With().String()
 		}
 		resp.Voters = append(resp.Voters, voter)
 	}
@@ -108,13 +107,13 @@ func (b API) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters
 // because a majority of the new voters would not be online.
 func (l *Controller) votersAfter(c wire.VotersChange) ([]ft.HostID, error) {
 	if !l.changer.HasCertificate() {
-		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate, so it is the only voter", l.Host), Hint: "ftctl cluster init creates a cluster"}
+		return nil, reasons.OnlyVoterWithoutCertificate.With(l.Host).Fault(ft.FaultRefused)
 	}
 	voters := l.changer.Set()
 	want := slices.Clone(voters.Want)
 	for _, h := range c.Remove {
 		if !slices.Contains(want, h) {
-			return nil, lookup.BadInput("%s is not a voter: the voters are %s", h, text.List(voters.Want))
+			return nil, reasons.RemovedHostIsNoVoter.With(h, text.List(voters.Want)).Fault(ft.FaultInput)
 		}
 		want = slices.DeleteFunc(want, func(o ft.HostID) bool { return o == h })
 	}
@@ -123,18 +122,18 @@ func (l *Controller) votersAfter(c wire.VotersChange) ([]ft.HostID, error) {
 		m, known := l.Member(h)
 		switch {
 		case slices.Contains(want, h):
-			return nil, lookup.BadInput("%s is already a voter", h)
+			return nil, reasons.AlreadyVoter.With(h).Fault(ft.FaultInput)
 		case !known:
 			v := l.View()
 			return nil, lookup.NoHost(&v, h)
 		case l.changer.CheckReported(voters, h) != nil:
 			return nil, l.changer.CheckReported(voters, h)
 		case !reported || m.State != ft.StateAlive || m.Left:
-			return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not up, so it cannot get the cluster state", h), Hint: "start its agent"}
+			return nil, reasons.NewVoterDown.With(h).Fault(ft.FaultRefused)
 		case wire.IsUnsupported(state):
 			return nil, wire.Unsupported(h)
 		case state.Applies < l.Voter.Ledger().Version:
-			return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot vote, because %s", h, voting.NeedsUpgrade), Hint: "upgrade ftagent on that host"}
+			return nil, reasons.NewVoterTooOld.With(h, reasons.VoterNeedsUpgrade.With()).Fault(ft.FaultRefused)
 		}
 		want = append(want, h)
 	}
@@ -147,13 +146,13 @@ func (l *Controller) votersAfter(c wire.VotersChange) ([]ft.HostID, error) {
 	}
 	switch {
 	case len(want) == 0:
-		return nil, &ft.Fault{Code: ft.FaultRefused, Text: "there would be no voter left", Hint: "add another host first"}
+		return nil, reasons.NoVoterLeft.With().Fault(ft.FaultRefused)
 	case len(want) > ft.VotersMax:
-		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%d hosts would vote, but at most %d can", len(want), ft.VotersMax), Hint: "ftctl voters replace HOST NEW"}
+		return nil, reasons.TooManyVoters.With(len(want), ft.VotersMax).Fault(ft.FaultRefused)
 	case online < ft.Majority(len(want)) && l.changer.CheckReported(voters, want...) != nil:
 		return nil, l.changer.CheckReported(voters, want...)
 	case online < ft.Majority(len(want)):
-		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("only %[2]d of %[1]s would be up, which is not a majority", text.List(want), online), Hint: "first start the agents of the others, or choose hosts that are alive"}
+		return nil, reasons.NewVotersWithoutMajority.With(online, text.List(want)).Fault(ft.FaultRefused)
 	}
 	return want, nil
 }

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/archives"
 	"ftagent/internal/leader/control/lookup"
@@ -73,7 +74,7 @@ func invitationEntry(change wire.ArchiveChange, reports ledger.ArchiveReports) (
 	if old := reports.Archives[change.Name]; old != nil {
 		record = *old
 	} else if len(reports.Archives) >= archivesMax {
-		return ledger.Entry{}, lookup.BadInput("the cluster already has the maximum of %d archives; remove one with ftctl archive remove", len(reports.Archives))
+		return ledger.Entry{}, reasons.TooManyArchives.With(len(reports.Archives)).Fault(ft.FaultInput)
 	}
 	record.Opened = change.Opened
 	record.Invited = time.Now()
@@ -154,8 +155,7 @@ func OperatorEvent(format string, args ...any) []ft.Event {
 }
 
 func noSuchArchive(name string, reports ledger.ArchiveReports) error {
-	hint := text.Suggest(name, slices.Sorted(maps.Keys(reports.Archives)), "")
-	return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("there is no archive %q", name), Hint: hint}
+	return lookup.NoArchive(name, slices.Sorted(maps.Keys(reports.Archives)))
 }
 
 // reportEntry returns the entry that stores an archive's record after a report. If the archive was listed as removed, the entry

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 )
 
 // The leader warns of host certificates that expire soon. It learns each host's certificate from the TLS connection on which
@@ -97,6 +98,6 @@ func certificateAlarm(certificates map[ft.HostID]*x509.Certificate, now time.Tim
 	}
 	return []ft.Alarm{{
 		Code: ft.AlarmCertificate,
-		Text: fmt.Sprintf("certificates expire on %s: run ftctl ca renew on the host that has the CA", strings.Join(parts, ", ")),
+		Text: reasons.CertificatesExpire.With(strings.Join(parts, ", ")).String(),
 	}}
 }

@@ -2,7 +2,6 @@ package fencing
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"time"
 
@@ -40,7 +39,7 @@ func (f Devices) QueryPower(ctx context.Context, h ft.HostID, timeout time.Durat
 			power, err := fence.Fencer{}.Status(ctx, h, d)
 			all[i] = ft.FenceDevice{Agent: d.Agent, Power: power}
 			if err != nil {
-				all[i].Error = strings.TrimPrefix(err.Error(), d.Agent+": ")
+				all[i].Error = err.Error()
 			}
 		})
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/stale"
 )
@@ -130,15 +131,15 @@ func FindUnprotected(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, er
 			case IsCopy(&g):
 				continue // This is a stale copy from an earlier protection, or a copy of another guest of the same name.
 			case g.Pair != nil:
-				return "", g, BadInput("guest %s on %s is the %v of pair %s: remove the pair first (ftctl pair unset)", g.Name, hv.Host, g.Pair.Role, g.Pair.Name)
+				return "", g, reasons.InOtherPair.With(g.Name, hv.Host, g.Pair.Role, g.Pair.Name).Fault(ft.FaultInput)
 			case g.State == ft.GuestShutOff:
 				shutOff = append(shutOff, ft.Instance{Host: hv.Host, UUID: g.UUID})
 				continue
 			case g.State != ft.GuestRunning:
-				stateErr = BadInput("guest %s on %s is %v, and only a guest that is running or shut off can be protected", g.Name, hv.Host, g.State)
+				stateErr = reasons.StateNotProtectable.With(g.Name, hv.Host, g.State).Fault(ft.FaultInput)
 				continue
 			case runningOn != "":
-				return "", g, BadInput("there is a guest %s on %s and on %s. A replica has the name of its guest, so rename one", g.Name, runningOn, hv.Host)
+				return "", g, reasons.NameRunsTwice.With(g.Name, runningOn, hv.Host).Fault(ft.FaultInput)
 			}
 			runningOn, guest = hv.Host, g
 		}
@@ -147,7 +148,7 @@ func FindUnprotected(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, er
 		return "", guest, stateErr
 	}
 	if runningOn == "" && len(shutOff) > 1 {
-		return "", guest, BadInput("there is a guest %s on %s and on %s, and both are shut off. Start the right one, or undefine the other", r.Guest, shutOff[0].Host, shutOff[1].Host)
+		return "", guest, reasons.NameIsOffTwice.With(r.Guest, shutOff[0].Host, shutOff[1].Host).Fault(ft.FaultInput)
 	}
 	if runningOn == "" && len(shutOff) == 1 {
 		return shutOff[0].Host, *GuestOn(v, shutOff[0].Host, shutOff[0].UUID), nil

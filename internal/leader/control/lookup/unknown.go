@@ -2,9 +2,11 @@ package lookup
 
 import (
 	"fmt"
+	"strconv"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 )
 
 // NoHost returns the fault for an unknown host name.
@@ -13,7 +15,7 @@ func NoHost(v *ft.View, name ft.HostID) *ft.Fault {
 	for i := range v.Hosts {
 		names[i] = v.Hosts[i].Host
 	}
-	return unknownNameFault(fmt.Sprintf("%q is not a host", name), string(name), names, "ftctl hosts lists them")
+	return unknownNameFault(reasons.UnknownHost.With(strconv.Quote(string(name))), string(name), names)
 }
 
 // NoPair returns the fault for an unknown pair name.
@@ -25,7 +27,7 @@ func NoPair(v *ft.View, name string) *ft.Fault {
 	for i := range v.Snapshot.Pairs {
 		names[i] = v.Snapshot.Pairs[i].Name
 	}
-	return unknownNameFault(fmt.Sprintf("no protected guest %q", name), name, names, "ftctl guests lists them")
+	return unknownNameFault(reasons.UnknownPair.With(strconv.Quote(name)), name, names)
 }
 
 // NoGroup returns the fault for an unknown group name.
@@ -34,17 +36,15 @@ func NoGroup(v *ft.View, name string) *ft.Fault {
 	for i := range v.Snapshot.Groups {
 		names[i] = v.Snapshot.Groups[i].Name
 	}
-	return unknownNameFault(fmt.Sprintf("no group %q", name), name, names, "ftctl group list shows them")
+	return unknownNameFault(reasons.UnknownGroup.With(strconv.Quote(name)), name, names)
 }
 
 // NoGuest returns the fault for a guest name that is unknown on the given host. If host is empty, the name is unknown on all
 // hosts.
 func NoGuest(v *ft.View, name string, host ft.HostID) *ft.Fault {
-	text := fmt.Sprintf("no guest %q was found on any host", name)
-	hint := "see virsh list on its host"
+	why := reasons.UnknownGuest.With(strconv.Quote(name))
 	if host != "" {
-		text = fmt.Sprintf("no guest %q on %s", name, host)
-		hint = "see virsh list on that host"
+		why = reasons.UnknownGuestOnHost.With(strconv.Quote(name), host)
 	}
 	var names []string
 	for _, h := range v.Hosts {
@@ -54,13 +54,20 @@ func NoGuest(v *ft.View, name string, host ft.HostID) *ft.Fault {
 			}
 		}
 	}
-	return unknownNameFault(text, name, names, hint)
+	return unknownNameFault(why, name, names)
 }
 
-// unknownNameFault returns the fault for an unknown name. Its hint suggests the most similar of the known names, or else is the given
-// hint.
-func unknownNameFault[S ~string](msg, name string, known []S, hint string) *ft.Fault {
-	return &ft.Fault{Code: ft.FaultInput, Text: msg, Hint: text.Suggest(name, known, hint)}
+// NoArchive returns the fault for an archive's name that is not among the known ones.
+func NoArchive(name string, known []string) *ft.Fault {
+	return unknownNameFault(reasons.UnknownArchiveName.With(strconv.Quote(name)), name, known)
+}
+
+// unknownNameFault returns the fault for an unknown name. Its hint suggests the most similar of the known names, or else is the
+// reason's remedy.
+func unknownNameFault[S ~string](why ft.Reason, name string, known []S) *ft.Fault {
+	fault := why.Fault(ft.FaultInput)
+	fault.Hint = text.Suggest(name, known, fault.Hint)
+	return fault
 }
 
 // BadInput returns a fault that blames the operator's input, with a formatted text.

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/records"
@@ -125,7 +126,7 @@ type Core struct {
 func New(o Options) *Core { return &Core{o: o, log: o.Log, fences: map[ft.HostID]*fencing{}} }
 
 // ErrNotLeading is returned for a request to a host that is not the leader, typically because it has just lost leadership.
-var ErrNotLeading = &ft.Fault{Code: ft.FaultUnavailable, Text: "this host is no longer the leader", Hint: "try again", NotApplied: true}
+var ErrNotLeading = reasons.NoLongerLeader.With().Fault(ft.FaultUnavailable).Unapplied()
 
 // Begin starts a term, and forgets the reports and replies of any earlier one. The caller must ensure that everything that
 // earlier leaders committed is already in the ledger.

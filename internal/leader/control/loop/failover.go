@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -107,12 +107,12 @@ func (c *Core) BeginFailover(ctx context.Context, judgement Judgement, r wire.Fa
 	if !planned && judgement.Status.UsesOutdated(r) {
 		failover = judgement.outdated
 		failover.Detail = judgement.Status.Outdated.LossDescription
-		r.Reason = strings.TrimPrefix(r.Reason+"; "+failover.Detail, "; ")
+		r.Reason = ft.JoinReasons("; ", ft.Verbatim(r.Reason), ft.Verbatim(failover.Detail)).String()
 	}
 	switch err := c.Write(ctx, ledger.Entry{Kind: ledger.EntryFailover, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}, Failover: &failover}); {
 	case errors.Is(err, ledger.ErrSuperseded):
 		c.log.Info().Err(err).Str("pair", r.Pair).Msg("the failover was refused")
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: ledger.ErrSuperseded.Error(), Hint: "see ftctl status"}
+		return reasons.FailoverSuperseded.With().Fault(ft.FaultRefused).WithCause(ft.CauseCatchingUp)
 	case err != nil:
 		return WriteFault(err, "the failover has begun")
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -13,6 +12,7 @@ import (
 	"ftagent/internal/cluster/consensus"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 )
 
@@ -58,16 +58,13 @@ func WriteFault(err error, effect string) error {
 	full := new(diskFullError)
 	switch {
 	case errors.As(err, &full):
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s; it is not known whether %s", full.reason, effect), Hint: "free some disk space, then see ftctl status"}
+		return reasons.WriteOnFullDisk.With(full.reason, effect).Fault(ft.FaultUnavailable)
 	case errors.Is(err, consensus.ErrUnknown):
-		return &ft.Fault{
-			Code: ft.FaultUnavailable, Text: fmt.Sprintf("there is no majority of voters: it is not known whether %s", effect),
-			Hint: "when there is a leader again, see ftctl status",
-		}
+		return reasons.WriteWithoutMajority.With(effect).Fault(ft.FaultUnavailable)
 	case errors.Is(err, consensus.ErrNotLeader), errors.Is(err, ledger.ErrStaleTerm):
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: "this host is no longer the leader: nothing was changed", Hint: "try again", NotApplied: true}
+		return reasons.WriteAfterLeadership.With().Fault(ft.FaultUnavailable).Unapplied()
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("the update of the cluster state timed out: it is not known whether %s", effect), Hint: "see ftctl status"}
+		return reasons.WriteTimedOut.With(effect).Fault(ft.FaultUnavailable)
 	}
 	return err
 }

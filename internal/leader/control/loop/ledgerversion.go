@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 )
 
 // UnheardFor is how long the leader waits for the report of a voter, whose ledger may be more complete, before it aligns the
@@ -74,8 +75,5 @@ func (c *Core) mayWrite(e ledger.Entry) error {
 	if e.Needs() <= ft.LedgerMinimum || e.Needs() <= c.o.Raft.Ledger().Version {
 		return nil
 	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, Text: "this change can be stored only after the cluster's upgrade is finished",
-		Hint: "once you no longer need to roll back, run ftctl cluster finish-upgrade", NotApplied: true,
-	}
+	return reasons.WriteNeedsUpgrade.With().Fault(ft.FaultRefused).Unapplied()
 }

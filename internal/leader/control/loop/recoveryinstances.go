@@ -1,7 +1,9 @@
 package loop
 
 import (
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/assess"
 )
 
@@ -16,11 +18,11 @@ func (c *Core) mustAskArchives(committed *ledger.Ledger) bool {
 }
 
 // awaitsRecoveryInstance returns why a guest must not be started automatically yet, because an archive may have run it instead.
-// It returns an empty string if there is no such reason.
-func (c *Core) awaitsRecoveryInstance(uuid string) string {
+// It returns no reason otherwise.
+func (c *Core) awaitsRecoveryInstance(uuid string) ft.Reason {
 	committed := c.o.Raft.Ledger()
 	if c.mustAskArchives(&committed) {
-		return "the leader is checking whether it is running on an archive"
+		return reasons.AskingArchives.With()
 	}
 	return assess.WhyNoAutomaticStart(&committed, uuid)
 }

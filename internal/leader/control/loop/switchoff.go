@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -106,7 +107,7 @@ func (c *Core) switchHostOff(ctx context.Context, f *fencing) {
 	if ctx.Err() == nil {
 		if err := c.Write(ctx, e); err != nil {
 			phase = ft.FenceFailed
-			e.Detail = "the result could not be stored in the cluster state: " + err.Error()
+			e.Detail = reasons.FenceNotStored.With(err).String()
 		}
 	}
 	c.log.Warn().Str("host", string(h)).Stringer("phase", phase).Str("detail", e.Detail).Msg("fencing finished")

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/planner"
@@ -88,15 +89,15 @@ func leavers(v *ft.View, committed *ledger.Ledger, hosts []ft.HostID) (out []pla
 			}
 			switch {
 			case hv.State != ft.StateAlive || !hv.Fresh:
-				leaver.ImmovableReason = fmt.Sprintf("%s is not reporting its guests", h)
+				leaver.ImmovableReason = reasons.LeaverUnreported.With(h).String()
 			case g.State != ft.GuestRunning:
-				leaver.ImmovableReason = fmt.Sprintf("it is %v", g.State)
+				leaver.ImmovableReason = reasons.LeaverNotRunning.With(g.State).String()
 			case pair != nil && pair.Conflict != "":
-				leaver.ImmovableReason = "it is in conflict: " + pair.Conflict
+				leaver.ImmovableReason = reasons.LeaverInConflict.With(pair.Conflict).String()
 			case pair == nil && (g.Pair != nil || g.PairError != ""):
-				leaver.ImmovableReason = "it has the metadata of a protected guest, but is only a stale copy"
+				leaver.ImmovableReason = reasons.LeaverIsStaleCopy.With().String()
 			case g.CopyGiB > 0:
-				leaver.ImmovableReason = fmt.Sprintf("its disks (%d GiB) are on %s itself, not on shared storage", g.CopyGiB, h)
+				leaver.ImmovableReason = reasons.LeaverHasLocalDisks.With(g.CopyGiB, h).String()
 			}
 			out = append(out, leaver)
 		}
@@ -151,7 +152,7 @@ func (c *Checker) recordRefusals(ctx context.Context, v *ft.View, plan ft.Plan, 
 		q.guest.RefusingHosts = append(q.guest.RefusingHosts, q.move.To)
 		q.guest.Why = q.objection
 		if len(q.guest.RefusingHosts) == leavingMaxRefusals {
-			q.guest.ImmovableReason = "no host accepts it: " + q.objection
+			q.guest.ImmovableReason = reasons.LeaverRefusedEverywhere.With(q.objection).String()
 		}
 	}
 	return anyRefused

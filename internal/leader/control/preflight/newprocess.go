@@ -2,11 +2,10 @@ package preflight
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/planner"
@@ -48,15 +47,16 @@ func asMoved(p ft.Pair) ft.Pair {
 // protected. If there is none, the error gives the last objection.
 func (c *Checker) chooseMigration(ctx context.Context, v *ft.View, guest ft.Pair, spec wire.MigrateSpec) (planner.NewProcess, error) {
 	if v.Unsettled != "" {
-		return planner.NewProcess{}, errors.New("the view is not settled: " + v.Unsettled)
+		return planner.NewProcess{}, reasons.MigrationUnsettled.With(v.Unsettled)
 	}
-	candidates, why, err := planner.NewProcesses(v.Snapshot, guest, spec)
+	candidates, noneLeft, err := planner.NewProcesses(v.Snapshot, guest, spec)
 	if err != nil {
 		return planner.NewProcess{}, err
 	}
+	why := ft.Verbatim(noneLeft)
 	for _, p := range candidates {
 		if !guest.Permits(v.Snapshot.Hosts, p.Via) {
-			why = fmt.Sprintf("%s is not among its allowed hosts", p.Via)
+			why = reasons.MigrationHostNotAllowed.With(p.Via)
 			continue
 		}
 		o := OrderOf(v, asMoved(guest), ft.Move{Pair: guest.Name, Domain: guest.Primary.Domain, From: guest.Primary.Host, To: p.Via, Kind: ft.KindMove, Unpaired: true})
@@ -73,9 +73,9 @@ func (c *Checker) chooseMigration(ctx context.Context, v *ft.View, guest ft.Pair
 		if objection == nil {
 			return p, nil
 		}
-		why = objection.Detail
+		why = ft.Verbatim(objection.Detail)
 	}
-	return planner.NewProcess{}, errors.New(why)
+	return planner.NewProcess{}, why
 }
 
 // objectionAfterMigration returns why a guest could not be protected after its migration to the destination host, or nil if it
@@ -95,10 +95,7 @@ func (c *Checker) objectionAfterMigration(ctx context.Context, v *ft.View, guest
 func (c *Checker) PlanNewProcess(ctx context.Context, v *ft.View, r wire.PlanRequest) (ft.Plan, error) {
 	spec := *r.Migrate
 	if lookup.FindProtected(v, spec.Guest) != nil {
-		return ft.Plan{}, &ft.Fault{
-			Code: ft.FaultRefused, Text: fmt.Sprintf("%s is protected, so it cannot be migrated", spec.Guest),
-			Hint: "ftctl switch " + text.Shell(spec.Guest) + " moves it",
-		}
+		return ft.Plan{}, reasons.ProtectedNotMigrated.With(spec.Guest).Fault(ft.FaultRefused)
 	}
 	host, g, err := lookup.FindUnprotected(v, wire.ProtectRequest{Guest: spec.Guest})
 	if err != nil {
@@ -114,7 +111,7 @@ func (c *Checker) PlanNewProcess(ctx context.Context, v *ft.View, r wire.PlanReq
 	}
 	p, err := c.chooseMigration(ctx, v, guest, spec)
 	if err != nil {
-		return ft.Plan{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be migrated to %s: %v; nothing was changed", g.Name, spec.Host, err)}
+		return ft.Plan{}, reasons.MigrationForProtectionRefused.With(g.Name, spec.Host, err).Fault(ft.FaultRefused)
 	}
 	plan, err := planner.PlanNewProcess(v.Snapshot, guest, p)
 	if err != nil {

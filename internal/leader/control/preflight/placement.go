@@ -3,10 +3,10 @@ package preflight
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
 	"ftagent/internal/planner"
@@ -63,13 +63,13 @@ func CheckPlacement(v *ft.View, guest ft.Pair, onlyHost ft.HostID) error {
 	case err == nil && (len(plan.Moves) > 0 || len(plan.Unresolved) == 0):
 		return nil
 	case v.Unsettled != "":
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: "the view is not settled: " + v.Unsettled, Hint: "try again in a moment", NotApplied: true}
+		return reasons.PlacementUnsettled.With(v.Unsettled).Fault(ft.FaultUnavailable).Unapplied()
 	case err != nil:
 		return lookup.BadInput("%v", err)
 	}
 	unresolved := plan.Unresolved[0]
 	hint := withReserveHint(unresolved.Remedy, snapshot, guest.Name, onlyHost)
-	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be protected: %s", guest.Primary.Domain, unresolved.Reason), Hint: hint, NotApplied: true}
+	return reasons.NoHostForFirstReplica.With(guest.Primary.Domain, unresolved.Reason, hint).Fault(ft.FaultRefused).Unapplied()
 }
 
 // SharedReserveSetting names the setting with which the replicas on a host share its reserve.

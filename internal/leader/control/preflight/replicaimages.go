@@ -1,10 +1,9 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -76,10 +75,9 @@ func shortfallOf(snapshot ft.Snapshot, p ft.Pair, onlyHost ft.HostID) *wire.Repl
 	if err != nil || len(plan.Unresolved) == 0 {
 		return nil
 	}
-	problem, count := plan.Unresolved[0], len(p.Secondaries)
-	// The guest may not have the replicas yet that the planner's reason begins with.
-	why := strings.TrimPrefix(problem.Reason, fmt.Sprintf("it has %d of %d replicas, and ", count, p.Wanted()))
-	return &wire.ReplicaShortfall{Replicas: count, Why: why, Remedy: withReserveHint(problem.Remedy, snapshot, p.Name, onlyHost)}
+	problem := plan.Unresolved[0]
+	why := cmp.Or(problem.NoFurtherHost, problem.Reason) // The guest may not have the replicas yet that Reason counts.
+	return &wire.ReplicaShortfall{Replicas: len(p.Secondaries), Why: why, Remedy: withReserveHint(problem.Remedy, snapshot, p.Name, onlyHost)}
 }
 
 // withSecondary returns a pair with one more secondary.

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/control/loop"
@@ -31,9 +32,6 @@ const (
 	// versionQueryTimeout limits the questions to the other voters in RaiseToMinimum, which delay a failover.
 	versionQueryTimeout = time.Second
 )
-
-// NeedsUpgrade is the reason why a host cannot become a voter if its agent does not support the ledger's version.
-const NeedsUpgrade = "its agent must be upgraded to read the cluster state"
 
 // Aligner keeps the ledgers of all voters equal, and raises their version. It works on the leader.
 type Aligner struct {
@@ -167,8 +165,8 @@ func (a *Aligner) IncompleteVoterAlarms(own ledger.Ledger) (out []ft.Alarm) {
 	for _, h := range a.core.Ledgers(own).Unable {
 		report := a.core.ReportOf(h)
 		if !wire.IsUnsupported(report.Ledger) {
-			why := fmt.Sprintf("it is a voter, and its agent (%s) cannot read all of the cluster state; upgrade ftagent on this host", report.Version)
-			out = append(out, ft.Alarm{Code: ft.AlarmVersion, Host: h, Text: why})
+			why := reasons.VoterRolledBack.With(report.Version)
+			out = append(out, ft.Alarm{Code: ft.AlarmVersion, Host: h, Text: why.String()})
 		}
 	}
 	return out
@@ -181,9 +179,8 @@ func (a *Aligner) DamagedVoterAlarms() (out []ft.Alarm) {
 	for _, h := range voters.Want {
 		// NotVotingReason is the reason why a voter's copy is unusable, and Full the reason why it cannot write to its disk.
 		if state := voters.Hosts[h]; state.NotVotingReason != "" && a.core.ReportOf(h).Full == "" {
-			why := "it does not vote, because its copy of the cluster state cannot be used: " + state.NotVotingReason
-			remedy := "it gets a new copy automatically, or immediately with ftctl voters replace " + string(h)
-			out = append(out, ft.Alarm{Code: ft.AlarmVoters, Host: h, Text: why + "; " + remedy})
+			why := reasons.VoterDamaged.With(state.NotVotingReason, h)
+			out = append(out, ft.Alarm{Code: ft.AlarmVoters, Host: h, Text: why.String()})
 		}
 	}
 	return out

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/records"
@@ -45,7 +46,7 @@ func (b VoterAPI) assessRecovery(ctx context.Context) (wire.Recovery, map[ft.Hos
 	result := wire.Recovery{Host: b.Host, There: []ft.HostID{}, Missing: []ft.HostID{}}
 	others := b.askOthers(ctx)
 	startsEmpty := ownLedger.ServerID == "" && b.LedgerLost() // This host has no ledger, and would start a new one.
-	result.Refused = b.continuedElsewhere(others, startsEmpty)
+	result.Refused = b.continuedElsewhere(others, startsEmpty).String()
 	if result.Refused != "" {
 		return result, nil, others
 	}
@@ -88,20 +89,20 @@ func (b VoterAPI) assessRecovery(ctx context.Context) (wire.Recovery, map[ft.Hos
 		}
 		switch {
 		case err != nil:
-			result.Refused = fmt.Sprintf("%s is alive but is not responding: %v", v, err)
+			result.Refused = reasons.RecoveryVoterSilent.With(v, err).String()
 		case info.Ledger.KnowsMore(ownLedger):
-			result.Refused = fmt.Sprintf("%s has a newer cluster state: run this command on that host", v)
+			result.Refused = reasons.RecoveryHasOlderState.With(v).String()
 		case info.Ledger.ServerID != "":
 			servers[v] = info.Ledger.ServerID
 		}
 	}
 	switch leadership := b.Voter.Leadership(); {
 	case ownLedger.ServerID == "" || !hasPartner && !slices.Contains(voters, b.Host):
-		result.Refused = fmt.Sprintf("%s is not a voter: run this command on a remaining voter", b.Host)
+		result.Refused = reasons.RecoveryOnNonVoter.With(b.Host).String()
 	case leadership.Leader != "":
-		result.Refused = fmt.Sprintf("%s is the leader: there is nothing to recover", leadership.Leader)
+		result.Refused = reasons.RecoveryWithLeader.With(leadership.Leader).String()
 	case len(electors) >= ft.Majority(len(voters)):
-		result.Refused = fmt.Sprintf("%s are up, which is a majority of the %d voters: they will elect a leader", text.List(electors), len(voters))
+		result.Refused = reasons.RecoveryWithMajority.With(text.List(electors), len(voters)).String()
 	}
 	return result, servers, others
 }
@@ -129,19 +130,19 @@ func (b VoterAPI) askOthers(ctx context.Context) []otherHost {
 }
 
 // continuedElsewhere returns why this host must not be recovered because another host continues the cluster, or is about to.
-// Two recoveries would split the cluster. It returns an empty string if no other host does. startsEmpty is true if this host
+// Two recoveries would split the cluster. It returns no reason if no other host does. startsEmpty is true if this host
 // has no ledger.
-func (b VoterAPI) continuedElsewhere(others []otherHost, startsEmpty bool) string {
+func (b VoterAPI) continuedElsewhere(others []otherHost, startsEmpty bool) ft.Reason {
 	own := b.Voter.Cluster()
 	for _, o := range others {
 		switch {
 		case o.info.Ledger.Recovering:
-			return fmt.Sprintf("%s is already being recovered: recover only one host", o.Host)
+			return reasons.RecoveryUnderWayElsewhere.With(o.Host)
 		case o.info.Ledger.ServerID != "" && (startsEmpty || o.info.Cluster.Succeeds(own)):
-			return fmt.Sprintf("%s has the newest cluster state: run this command on that host", o.Host)
+			return reasons.ClusterContinuedElsewhere.With(o.Host)
 		}
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // Recover makes this host the only voter. The other voters that are reachable first delete their copies of the ledger. In a

@@ -2,7 +2,6 @@ package voting
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 
@@ -10,6 +9,7 @@ import (
 
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/fencing"
 	"ftagent/internal/leader/control/loop"
@@ -52,11 +52,11 @@ func (b VoterAPI) SetVoter(ctx context.Context, peer ft.HostID, o wire.VoterOrde
 		return wire.VoterAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(peer, o.Cluster, b.Host, own)}
 	}
 	if !b.hasCertificate {
-		return wire.VoterAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate, so it cannot vote with others", b.Host), Hint: "set [tls] in its ftagent.toml"}
+		return wire.VoterAnswer{}, reasons.VoterWithoutCertificate.With(b.Host).Fault(ft.FaultRefused)
 	}
 	if o.Leave != "" {
 		if !b.recovering.TryLock() {
-			return wire.VoterAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is in the process of becoming the only voter", b.Host), Hint: "see ftctl voters"}
+			return wire.VoterAnswer{}, reasons.VoterIsRecovering.With(b.Host).Fault(ft.FaultRefused)
 		}
 		defer b.recovering.Unlock()
 		b.KeepID(o.Cluster)
@@ -76,7 +76,7 @@ func (b VoterAPI) RunFence(_ context.Context, peer ft.HostID, o wire.FenceOrder)
 		return wire.FenceOutcome{}, err
 	}
 	if o.Host == b.Host || len(b.DevicesOf(o.Host)) == 0 {
-		return wire.FenceOutcome{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no fence device for %s", b.Host, o.Host)}
+		return wire.FenceOutcome{}, reasons.VoterHasNoFenceDevice.With(b.Host, o.Host).Fault(ft.FaultRefused)
 	}
 	return b.help.StartOrPoll(o), nil
 }

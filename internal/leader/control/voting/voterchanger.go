@@ -3,7 +3,6 @@ package voting
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/loop"
 	"ftagent/internal/leader/voters"
@@ -185,7 +185,7 @@ func (s *Changer) Set() voters.Set {
 		} else if refusal := s.refused[h]; refusal.reason != "" && time.Since(refusal.at) < refusalCooldown {
 			set.Cannot[h] = refusal.reason
 		} else if state.ServerID == "" && state.Applies < own.Version {
-			set.Cannot[h] = NeedsUpgrade
+			set.Cannot[h] = reasons.VoterNeedsUpgrade.With()
 		}
 	}
 	set.Hosts[s.Host] = s.LedgerState()
@@ -217,7 +217,7 @@ func (s *Changer) reconcile(ctx context.Context) {
 		voters = s.refreshVoters(ctx, voters, consensus.HostOf(step.Remove))
 		step = voters.Next()
 	}
-	s.setProgress(describeVoterChange(step))
+	s.setProgress(describeVoterChange(step).String())
 	var err error
 	switch {
 	case step.Invite != "":
@@ -333,14 +333,14 @@ func (s *Changer) Renew(ctx context.Context, h ft.HostID) error {
 	case !voters.HasMajorityWithout(h) && notReported != nil:
 		return notReported
 	case !voters.HasMajorityWithout(h):
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("without %s, too few voters would be up", h), Hint: "see ftctl voters"}
+		return reasons.RenewalCostsMajority.With(h).Fault(ft.FaultRefused)
 	case api.IsDryRun(ctx):
 		return api.StopDryRun(ctx)
 	case h == s.Host:
 		if err := s.Voter.Transfer(ctx, ""); err != nil {
-			return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is the leader, and cannot hand over leadership: %v", h, err), Hint: "ftctl leader transfer HOST, then try again"}
+			return reasons.RenewalOfLeader.With(h, err).Fault(ft.FaultRefused)
 		}
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has handed leadership over, so that it can be replaced", h), Hint: "try again", NotApplied: true}
+		return reasons.RenewalAfterHandover.With(h).Fault(ft.FaultUnavailable).Unapplied()
 	}
 	s.mu.Lock()
 	s.toldToStopAt[state.ServerID] = time.Now()
@@ -386,18 +386,18 @@ func (s *Changer) order(committed ledger.Ledger, leave string) wire.VoterOrder {
 }
 
 // describeVoterChange returns a sentence about a step in the change of voters, for operators.
-func describeVoterChange(s voters.Change) string {
+func describeVoterChange(s voters.Change) ft.Reason {
 	switch {
 	case s.Invite != "":
-		return fmt.Sprintf("%s is receiving the cluster state", s.Invite)
+		return reasons.InvitingVoter.With(s.Invite)
 	case s.Vote != "":
-		return fmt.Sprintf("%s is becoming a voter", consensus.HostOf(s.Vote))
+		return reasons.PromotingVoter.With(consensus.HostOf(s.Vote))
 	case s.Demote != "":
-		return fmt.Sprintf("%s is shutting down, and does not vote until it is online again", consensus.HostOf(s.Demote))
+		return reasons.DemotingVoter.With(consensus.HostOf(s.Demote))
 	case s.Remove != "":
-		return fmt.Sprintf("%s is being removed from the voters", consensus.HostOf(s.Remove))
+		return reasons.RemovingVoter.With(consensus.HostOf(s.Remove))
 	case s.HandOver:
-		return "another voter must become the leader first"
+		return reasons.VoterChangeNeedsHandover.With()
 	}
 	return s.Wait
 }
@@ -445,7 +445,7 @@ func (s *Changer) CheckReported(set voters.Set, hosts ...ft.HostID) error {
 	for _, h := range hosts {
 		if s.IsAlive(h) {
 			if _, reported := set.Hosts[h]; !reported {
-				return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has not reported to the leader %s yet", h, s.Host), Hint: "try again", NotApplied: true}
+				return reasons.VoterUnreported.With(h, s.Host).Fault(ft.FaultUnavailable).Unapplied()
 			}
 		}
 	}
