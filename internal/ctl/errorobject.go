@@ -32,6 +32,7 @@ func (a *app) printErrorObject(err error, e *exit.Error, code int) {
 	}
 	fault.Text = cmp.Or(e.Text, fmt.Sprintf("the command exited with code %d; its output says why", code))
 	fault.Hint = e.Hint
+	fault.ReasonCodes = exit.ReasonCodesOf(err)
 	fault.NotApplied = fault.NotApplied && a.changes.Load() == 0 // An earlier request of the command may have changed something.
 	line, _ := json.Marshal(fault)                               // A Fault has only strings, numbers and booleans.
 	fmt.Fprintln(a.Stderr, text.Visible(string(line)))

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -50,6 +51,12 @@ func TestFailoverCommand(t *testing.T) {
 			c:      &fake{FailoverViews: []wire.FailoverView{standing(ft.FailoverFailed, "it is fenced")}},
 			stderr: "ftctl: the failover of web to host-b failed: it is fenced\n",
 			want:   wire.FailoverRequest{Pair: "web", Force: true, By: "ann@host-a"},
+		},
+		{
+			name: "a script gets the reason's code", args: "failover web -o json", code: 5,
+			c:      &fake{FailoverViews: []wire.FailoverView{{}}, Before: agenttest.Failing[wire.FailoverRequest](reasons.NoVoterLeft.With().Fault(ft.FaultRefused).Unapplied())},
+			stderr: `"reason_codes":["no-voter-left"]}` + "\n",
+			want:   wire.FailoverRequest{Pair: "web", By: "ann@host-a"},
 		},
 		{
 			name: "it is unsafe", args: "failover web", code: 5,

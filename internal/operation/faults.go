@@ -29,6 +29,7 @@ func FaultOf(err error) *ft.Fault {
 		fault = ft.Fault{Code: exit.FaultCode(e.Code), Hint: e.Hint}
 	}
 	fault.Text = err.Error()
+	fault.ReasonCodes = exit.ReasonCodesOf(err)
 	return &fault
 }
 

@@ -27,7 +27,7 @@ type Saved struct {
 	Results []wire.GuestResult `json:"results,omitempty"`
 	// Finding is the error of an operation that has done all its work, and has found something wrong. The operation counts as failed.
 	// Its task has no Error, because the ledger's event would then say that the request was not completed.
-	Finding *ft.Fault `json:"finding,omitempty"`
+	Finding *ledger.TaskError `json:"finding,omitempty"`
 }
 
 // SavedBy returns what the run of a task has saved.

@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/move"
@@ -131,7 +132,7 @@ func TestAResumedTaskTakesNoSecondRestorePoint(t *testing.T) {
 		}
 		synctest.Wait()
 		tasks, _ := f.Tasks()
-		tasks[0].Error = &ft.Fault{}
+		tasks[0].Error = &ledger.TaskError{}
 		if again := resultOf(t, s)(s.TakeRestorePoint(ctx, nightly)); again.ID == task.ID {
 			t.Error("a repeated request does not replace the task that has failed")
 		}
@@ -164,6 +165,27 @@ func TestAGuestIsRolledBackOncePerRequest(t *testing.T) {
 		request.Body.NoUndo = true
 		if got := resultOf(t, s)(s.RestoreGuest(ctx, request)).Error; got != nil || len(rollbacks(f)) != 2 {
 			t.Errorf("got %+v and %d rollbacks, want a second one", got, len(rollbacks(f)))
+		}
+	})
+}
+
+func TestAFailedTaskHasReasonCodesThatAreNotStored(t *testing.T) {
+	withFakeLeader(t, func(ctx context.Context, t *testing.T, f *fakeLeader, s *Service) {
+		archiveWeb(f, wire.PointSummary{Number: 1})
+		task, err := s.RestoreGuest(ctx, changeOfWeb(published.Restore{Archive: "far", Point: 1}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.Lock()
+		f.Before = agenttest.Failing[wire.RestoreRequest](reasons.CopiesNotRetiredYet.With("web").Fault(ft.FaultRefused).Unapplied())
+		f.Unlock()
+		elapse(30*time.Second, "the task fails")
+		task, err = s.GetTask(ctx, published.TaskRequest{ID: task.ID})
+		if err != nil || task.Error == nil || !slices.Equal(task.Error.ReasonCodes, []string{"copies-not-retired-yet"}) {
+			t.Errorf("got %+v and %v, want the code of the refusal", task.Error, err)
+		}
+		if stored, _ := f.Tasks(); strings.Contains(toJSON(t, stored), "copies-not-retired-yet") {
+			t.Errorf("the code is stored: %s", toJSON(t, stored))
 		}
 	})
 }

@@ -91,7 +91,7 @@ func submit[G operation.Goal](ctx context.Context, s *Service, p *preview, optio
 func (s *Service) respond(task ledger.Task, changes bool, options published.ChangeOptions) (published.Task, error) {
 	switch {
 	case task.Error != nil:
-		return published.Task{}, faultOf(task.Error)
+		return published.Task{}, faultOf(s.Operations.StatusOf(task).Error)
 	case task.ID != "" && !options.DryRun:
 		return s.publish(task), nil
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )
@@ -15,6 +16,7 @@ import (
 // toFault converts an error of a backend, or of the server itself, into a *ft.Fault that repeats no long input.
 func toFault(err error) *ft.Fault {
 	f := classify(err)
+	f.ReasonCodes = exit.ReasonCodesOf(err)
 	shortenFault(f)
 	return f
 }

@@ -26,10 +26,29 @@ type Error struct {
 	// CoversRequest is true if Code already accounts for one request that the cluster has accepted, such as a switchover that
 	// the hosts then refused. AfterChanges does not count that request as a change.
 	CoversRequest bool `json:"covers_request,omitempty"`
+	// ReasonCodes are those of the fault that this error restates. Between programs, they travel in that fault.
+	ReasonCodes []string `json:"-"`
 }
 
 // New returns an Error.
 func New(code int, text, hint string) *Error { return &Error{Code: code, Text: text, Hint: hint} }
+
+// Restate is like New, for an error that replaces another one. It keeps that error's reason codes.
+func Restate(err error, code int, text, hint string) *Error {
+	return &Error{Code: code, Text: text, Hint: hint, ReasonCodes: ReasonCodesOf(err)}
+}
+
+// ReasonCodesOf returns the codes of the reasons in an error, if it has any.
+func ReasonCodesOf(err error) []string {
+	if fault, isFault := errors.AsType[*ft.Fault](err); isFault {
+		return fault.ReasonCodes
+	}
+	if restated, isRestated := errors.AsType[*Error](err); isRestated {
+		return restated.ReasonCodes
+	}
+	reason, _ := errors.AsType[ft.Reason](err)
+	return reason.Codes()
+}
 
 // Silent returns an Error without a message, for a command that has already printed everything.
 func Silent(code int) *Error { return &Error{Code: code} }

@@ -1,6 +1,25 @@
 package exit
 
-import "testing"
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+func TestEveryFormOfAnErrorKeepsItsReasonCodes(t *testing.T) {
+	reason := (&ft.ReasonKind{Code: "paused", Text: "it is paused"}).With()
+	fault := reason.Fault(ft.FaultRefused)
+	for _, err := range []error{reason, fault, Restate(fault, Failed, "nothing was changed", "")} {
+		if got := ReasonCodesOf(fmt.Errorf("web: %w", err)); !slices.Equal(got, []string{"paused"}) {
+			t.Errorf("%T: got %q, want paused", err, got)
+		}
+	}
+	if got := ReasonCodesOf(New(Failed, "no route", "")); got != nil {
+		t.Errorf("got %q, want none", got)
+	}
+}
 
 func TestARefusalAfterAChangeIsAFailure(t *testing.T) {
 	for _, test := range []struct {

@@ -34,9 +34,36 @@ type Task struct {
 	Reclaims bool        `json:"reclaims,omitempty"`
 	Cancel   *TaskCancel `json:"cancel,omitempty"` // Cancel is set once the task is to end early.
 	ft.AuditInfo
-	Term  ft.Term   `json:"term,omitempty"`  // Term is the term in which the task was accepted. The ledger sets it.
-	Ended time.Time `json:"ended,omitzero"`  // Ended is zero while the task is running.
-	Error *ft.Fault `json:"error,omitempty"` // Error is nil unless the task has failed.
+	Term  ft.Term    `json:"term,omitempty"`  // Term is the term in which the task was accepted. The ledger sets it.
+	Ended time.Time  `json:"ended,omitzero"`  // Ended is zero while the task is running.
+	Error *TaskError `json:"error,omitempty"` // Error is nil unless the task has failed.
+}
+
+// TaskError is the part of an ft.Fault that the ledger stores.
+type TaskError struct {
+	Code       ft.FaultCode `json:"code"`
+	Text       string       `json:"error"`
+	Hint       string       `json:"hint,omitempty"`
+	NotApplied bool         `json:"undone,omitempty"`
+	Refusal    *ft.Refusal  `json:"refusal,omitempty"`
+	Cause      ft.Cause     `json:"cause,omitempty"`
+	Field      string       `json:"field,omitempty"`
+}
+
+// TaskErrorOf returns the stored form of a fault, which may be nil.
+func TaskErrorOf(f *ft.Fault) *TaskError {
+	if f == nil {
+		return nil
+	}
+	return &TaskError{Code: f.Code, Text: f.Text, Hint: f.Hint, NotApplied: f.NotApplied, Refusal: f.Refusal, Cause: f.Cause, Field: f.Field}
+}
+
+// Fault returns the error as a new fault, or nil if e is nil.
+func (e *TaskError) Fault() *ft.Fault {
+	if e == nil {
+		return nil
+	}
+	return &ft.Fault{Code: e.Code, Text: e.Text, Hint: e.Hint, NotApplied: e.NotApplied, Refusal: e.Refusal, Cause: e.Cause, Field: e.Field}
 }
 
 // Claims lists what a running task may change. They are set when the task is added, and removed when it ends.

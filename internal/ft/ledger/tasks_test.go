@@ -29,7 +29,7 @@ func TestTheLedgerKeepsRunningTasksAndTheLatestResults(t *testing.T) {
 		t.Errorf("got %d events that end with %+v, want one for each result", len(l.Events), last)
 	}
 	l.Events = nil
-	store(Task{ID: "slow", Text: "protect web", Ended: time.Unix(1000, 0), Error: &ft.Fault{Text: "replaced"}})
+	store(Task{ID: "slow", Text: "protect web", Ended: time.Unix(1000, 0), Error: &TaskError{Text: "replaced"}})
 	store(Task{ID: "slow", Ended: time.Unix(1001, 0)})
 	store(Task{ID: "0", Ended: time.Unix(1002, 0)})
 	if first := l.Tasks[0]; first.Error == nil || len(l.Tasks) != endedTasksMax || l.Tasks[len(l.Tasks)-1].ID == "0" {

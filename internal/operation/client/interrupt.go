@@ -44,9 +44,9 @@ func UnknownOutcome(ctx context.Context, err error) error {
 	case err != nil && errors.Is(ctx.Err(), context.Canceled):
 		err = exit.New(exit.Interrupted, "interrupted: the request may or may not have taken effect", check)
 	case isFault && f.NotApplied:
-		err = exit.New(exit.Of(f.Code), err.Error()+" (nothing was changed)", f.Hint)
+		err = exit.Restate(err, exit.Of(f.Code), err.Error()+" (nothing was changed)", f.Hint)
 	case isFault && f.Code == ft.FaultUnavailable:
-		err = exit.New(exit.Unavailable, err.Error()+" (the request may or may not have taken effect)", check)
+		err = exit.Restate(err, exit.Unavailable, err.Error()+" (the request may or may not have taken effect)", check)
 	}
 	return err
 }

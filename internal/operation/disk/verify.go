@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -230,7 +231,7 @@ func (g *Verify) finish(_ context.Context, r *operation.Run) error {
 	}
 	err := exit.New(exit.Failed, g.all[i].describe(), "")
 	if !slices.ContainsFunc(g.all, (*Verified).isIncomplete) {
-		r.Saved.Finding = operation.FaultOf(err)
+		r.Saved.Finding = ledger.TaskErrorOf(operation.FaultOf(err))
 		r.Summarize(err.Error())
 	}
 	return err

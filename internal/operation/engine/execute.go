@@ -50,6 +50,8 @@ type execution struct {
 	successor     atomic.Pointer[precedence]
 	isWindingDown atomic.Bool               // isWindingDown is set once the run of a cancelled task only waits for its work.
 	endedAt       atomic.Pointer[time.Time] // endedAt is nil while the goroutine runs.
+	// reasonCodes are those of the task's error, which the ledger does not store. It is nil unless the task has failed.
+	reasonCodes atomic.Pointer[[]string]
 }
 
 // finishing returns the name of the current step if it can no longer be stopped, and otherwise an empty string.
@@ -182,7 +184,8 @@ func (s *Service) execute(leading context.Context, e *execution, task ledger.Tas
 		end.Failure = operation.FailureOf(err)
 	}
 	if err != nil && operation.SavedBy(task).Finding == nil {
-		task.Error = finalFault(*end.Failure.Fault)
+		task.Error = ledger.TaskErrorOf(finalFault(*end.Failure.Fault))
+		e.reasonCodes.Store(&end.Failure.Fault.ReasonCodes)
 	}
 	if s.storeResult(leading, e.term, task) {
 		e.remarks.add(end)

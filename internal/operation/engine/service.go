@@ -100,12 +100,25 @@ func (s *Service) Operations(context.Context) (wire.OperationList, error) {
 	return list, err
 }
 
+// errorOf returns the stored error of a task, which may be nil. It has its reason codes for as long as this host keeps the execution.
+func (s *Service) errorOf(id string, stored *ledger.TaskError) *ft.Fault {
+	fault := stored.Fault()
+	e := s.execution(id)
+	if fault == nil || e == nil {
+		return fault
+	}
+	if codes := e.reasonCodes.Load(); codes != nil {
+		fault.ReasonCodes = *codes
+	}
+	return fault
+}
+
 // StatusOf describes a task.
 func (s *Service) StatusOf(task ledger.Task) wire.OperationStatus {
 	saved := operation.SavedBy(task)
 	status := wire.OperationStatus{
 		ID: task.ID, Action: task.Action, Text: task.Text, Guest: task.Guest, State: wire.OperationRunning, Done: task.Done,
-		Error: cmp.Or(task.Error, saved.Finding), Results: saved.Results, By: task.By, Reason: task.Reason, Started: task.At, Ended: task.Ended,
+		Error: s.errorOf(task.ID, cmp.Or(task.Error, saved.Finding)), Results: saved.Results, By: task.By, Reason: task.Reason, Started: task.At, Ended: task.Ended,
 	}
 	if e := s.execution(task.ID); e != nil && task.Running() {
 		status.Progress = e.remarks.latestLine()

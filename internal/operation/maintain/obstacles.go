@@ -116,7 +116,7 @@ func checkTemporary(ctx context.Context, l Leader, s ft.Status, pairs []string) 
 	errs := make([]error, len(pairs))
 	operation.InParallel(len(pairs), func(i int) { errs[i] = checkThirdHost(ctx, l, s.Hosts, byName[pairs[i]]) })
 	if err := errors.Join(errs...); err != nil {
-		return exit.New(exit.Refused, "nothing was done\n"+err.Error(), "solve this first, or omit --temporary-replicas")
+		return exit.Restate(err, exit.Refused, "nothing was done\n"+err.Error(), "solve this first, or omit --temporary-replicas")
 	}
 	return nil
 }

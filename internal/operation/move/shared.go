@@ -72,7 +72,7 @@ func (a *attempts) afterShared(s *operation.State, err error) error {
 	if a.failures < attemptsMax {
 		return err
 	}
-	return exit.New(exit.Failed, err.Error(), operation.FaultOf(err).Hint)
+	return exit.Restate(err, exit.Failed, err.Error(), operation.FaultOf(err).Hint)
 }
 
 // checkRoleForShared returns an error if a guest is on shared storage, and the caller may not protect it again after its switchover.

@@ -79,7 +79,7 @@ func (w worker) send(ctx context.Context, request wire.RestoreRequest, blocksOth
 	})
 	othersMayHaveChanged := w.isJoint() && request.Do != wire.RestorePrepare
 	if f, isFault := errors.AsType[*ft.Fault](err); isFault && f.NotApplied && othersMayHaveChanged {
-		return exit.New(exit.Of(f.Code), f.Text, f.Hint)
+		return exit.Restate(err, exit.Of(f.Code), f.Text, f.Hint)
 	}
 	return client.UnknownOutcome(ctx, err)
 }
@@ -201,7 +201,7 @@ func (v *watcher) show() {
 	case now.Stage == ft.RestoreCommitting && now.Error == "": // This takes only a moment.
 	case now.Stage != before.Stage:
 		v.shownAt = time.Now()
-		v.Say("%s: %s", now.Guest, phrase.RestoreStage(now))
+		v.Note(now.Guest, phrase.RestoreStage(now))
 	case now.Error != "" && before.Error == "":
 		v.Warn("%s is retrying, because %s", now.Host, now.Error)
 	case isCopying && time.Since(v.shownAt) > progressInterval:

@@ -70,6 +70,8 @@ type Error struct {
 	Undone  bool     `json:"undone,omitempty" doc:"True if the request has certainly changed nothing."`
 	Field   string   `json:"field,omitempty" doc:"The key of the request that the agent does not know."`
 	Refusal *Refusal `json:"refusal,omitempty" doc:"The answer of the host that has refused the change."`
+
+	ReasonCodes []string `json:"reason_codes,omitempty" doc:"The codes of the reasons in the error's text, the outermost first. Newer versions may add values. A failed task has them only for a minute after its end."`
 }
 
 // Refusal has the JSON form of ft.Refusal.
@@ -83,5 +85,8 @@ func ErrorOf(f *ft.Fault) *Error {
 	if f == nil {
 		return nil
 	}
-	return &Error{Code: f.Code.String(), Text: f.Text, Hint: f.Hint, Cause: string(f.Cause), Undone: f.NotApplied, Field: f.Field, Refusal: (*Refusal)(f.Refusal)}
+	return &Error{
+		Code: f.Code.String(), Text: f.Text, Hint: f.Hint, Cause: string(f.Cause), Undone: f.NotApplied, Field: f.Field,
+		Refusal: (*Refusal)(f.Refusal), ReasonCodes: f.ReasonCodes,
+	}
 }
