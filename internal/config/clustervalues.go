@@ -94,14 +94,12 @@ func (k key) readTyped(typed string) (any, error) {
 	if unquoted, isString := v.(string); isString {
 		typed = unquoted
 	}
-	isList := strings.HasPrefix(k.value.accepted, "list of")
-	mayBeList := strings.HasSuffix(k.value.accepted, "or a list")
-	switch {
-	case isList && typed == "":
+	switch shape := k.value.shape; {
+	case (shape == listOfNames || shape == listOfWindows) && typed == "":
 		return []any{}, nil
-	case k.value.accepted == listOfWindows: // The cron fields of a window can contain commas.
+	case shape == listOfWindows:
 		return []any{typed}, nil
-	case isList, mayBeList && strings.Contains(typed, ","):
+	case shape == listOfNames, shape == valueOrList && strings.Contains(typed, ","):
 		var names []any
 		for name := range strings.SplitSeq(typed, ",") {
 			names = append(names, strings.TrimSpace(name))

@@ -70,7 +70,7 @@ func (m *Mail) check(isSet func(key string) bool) error {
 // recipients returns the parser for a setting that takes one mail address or a list of them.
 func recipients(p *[]string) value {
 	list := stringList(p, "mail address, or a list", checkMailAddress)
-	return value{accepted: list.accepted, show: func() string { return "" }, set: func(v any) error {
+	return value{accepted: list.accepted, shape: valueOrList, show: func() string { return "" }, set: func(v any) error {
 		if one, isString := v.(string); isString {
 			v = []any{one}
 		}

@@ -23,7 +23,18 @@ type value struct {
 	accepted string // describes what is accepted, such as "1 to 9", for the manual
 	set      func(any) error
 	show     func() string
+	shape    shape
 }
+
+// shape says whether a setting is a list, which decides what a comma means in an operator's input.
+type shape uint8
+
+const (
+	singleValue   shape = iota
+	valueOrList         // a single value, or a list of names
+	listOfNames         // a list whose items contain no commas
+	listOfWindows       // a list of time windows, whose cron fields can contain commas
+)
 
 // mismatch returns the error for a TOML value of the wrong type.
 func mismatch(want string, v any) error {
@@ -76,7 +87,7 @@ func stringList[S ~string](p *[]S, want string, check func(string) error) value 
 		}
 		return "[" + strings.Join(all, ", ") + "]"
 	}
-	return value{accepted: want, show: show, set: func(v any) error {
+	return value{accepted: want, shape: listOfNames, show: show, set: func(v any) error {
 		list, ok := v.([]any)
 		if !ok {
 			return mismatch("a list of strings", v)
@@ -100,16 +111,14 @@ func stringList[S ~string](p *[]S, want string, check func(string) error) value 
 	}}
 }
 
-// listOfWindows describes what the parser for time windows accepts.
-const listOfWindows = "list of windows"
-
 // windows returns the parser for a list of time windows in cron syntax.
 func windows(p *[]ft.Window) value {
 	var list []string
 	for _, w := range *p {
 		list = append(list, w.String())
 	}
-	v := stringList(&list, listOfWindows, func(s string) error { _, err := ft.ParseWindow(s); return err })
+	v := stringList(&list, "list of windows", func(s string) error { _, err := ft.ParseWindow(s); return err })
+	v.shape = listOfWindows
 	set := v.set
 	v.set = func(in any) error {
 		if err := set(in); err != nil {
@@ -301,7 +310,7 @@ func optional[T any](p **T, of func(*T) value) value {
 		}
 		return of(*p).show()
 	}
-	return value{accepted: of(new(T)).accepted, show: show, set: func(v any) error {
+	return value{accepted: of(new(T)).accepted, shape: of(new(T)).shape, show: show, set: func(v any) error {
 		t := new(T)
 		if err := of(t).set(v); err != nil {
 			return err
@@ -315,6 +324,7 @@ func optional[T any](p **T, of func(*T) value) value {
 // custom labels.
 func separation(level *ft.Level, keys *[]string) value {
 	one := enum(level, "host, chassis, rack, pod, datacenter, or a list")
+	one.shape = valueOrList
 	show := one.show
 	one.show = func() string {
 		if len(*keys) == 0 {

@@ -18,14 +18,7 @@ func (c *Config) Warnings() []string {
 	for _, m := range c.Unknown {
 		warn("ignored: %v", m)
 	}
-	if c.Host.Labels.Domain(c.Host.Name, c.Policy.Separation) == "" {
-		warn("host.labels: there is no %v label and none of a wider level, so no replica is moved to this host, and the placement of its guests is unknown", c.Policy.Separation)
-	}
-	for _, key := range c.Policy.Keys {
-		if len(c.Host.Labels.More.Values(key)) == 0 {
-			warn("host.labels: there is no %s label, which policy.separation requires, so no replica is moved to this host, and the placement of its guests is unknown", key)
-		}
-	}
+	all = append(all, c.LabelWarnings()...)
 	if c.Host.MemoryOvercommit > 1 {
 		warn("host.memory_overcommit: it is %v, and a host that runs out of memory kills guests", c.Host.MemoryOvercommit)
 	}
@@ -58,6 +51,19 @@ func (c *Config) Warnings() []string {
 	}
 	if scheme, _, _ := strings.Cut(c.Libvirt.MigrationURI, ":"); c.TLS.On() && scheme != "qemu+tls" && scheme != "qemu+ssh" {
 		warn("libvirt.migration_uri: %s is not encrypted", scheme)
+	}
+	return all
+}
+
+// LabelWarnings returns those of the Warnings that name a label which this host is missing.
+func (c *Config) LabelWarnings() (all []string) {
+	if c.Host.Labels.Domain(c.Host.Name, c.Policy.Separation) == "" {
+		all = append(all, fmt.Sprintf("host.labels: there is no %v label and none of a wider level, so no replica is moved to this host, and the placement of its guests is unknown", c.Policy.Separation))
+	}
+	for _, key := range c.Policy.Keys {
+		if len(c.Host.Labels.More.Values(key)) == 0 {
+			all = append(all, fmt.Sprintf("host.labels: there is no %s label, which policy.separation requires, so no replica is moved to this host, and the placement of its guests is unknown", key))
+		}
 	}
 	return all
 }

@@ -221,8 +221,7 @@ func (a *app) failoverAll(ctx context.Context, cl Cluster, target string, reques
 			if t.SkipReason == "" {
 				p.Linef("%s is running on %s", t.Name, t.To)
 			} else {
-				reason := strings.TrimPrefix(t.SkipReason, t.Name+" was not failed over; ") // The leader's refusal begins with these words.
-				p.Linef("%s was not failed over: %s", t.Name, reason)
+				p.Linef("%s was not failed over: %s", t.Name, t.SkipReason)
 			}
 		}
 		p.Linef("%d of %s failed over; ftctl status shows when they are protected again", len(power.Accepted(all)), phrase.Count(len(all), "guest"))

@@ -255,6 +255,9 @@ type Problem struct {
 	// Obstacle is the final part of Reason, which says why the secondary cannot leave a draining host. It is available only to
 	// the planner's caller.
 	Obstacle string `json:"-"`
+	// NoFurtherHost is the final part of Reason, which says why a guest that has a replica gets no further one. It is available only
+	// to the planner's caller.
+	NoFurtherHost string `json:"-"`
 }
 
 // Staying is a primary on a host that is being drained. Plans never move primaries, so an operator

@@ -32,7 +32,7 @@ func (l Log) Say(format string, args ...any) {
 // Note shows remarks about a guest.
 func (l Log) Note(guest string, notes ...string) {
 	for _, note := range notes {
-		l.Say("%s: %s", guest, note)
+		l(wire.Remark{Kind: wire.RemarkSay, Text: guest + ": " + note, Subject: guest})
 	}
 }
 

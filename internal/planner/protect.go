@@ -223,21 +223,32 @@ func (x *protection) requestedHost(p int) int {
 	if e == ft.ExcludedNot || x.eventual.mayReuseImagesInDomain(p, h) {
 		return h
 	}
-	x.whyNot[p] = ft.Problem{
-		Code: ft.ProblemUnprotected, Reason: fmt.Sprintf("it has %s, and %s cannot take one (%s)", describeReplicaCount(&x.world.snap.Pairs[p]), x.o.Host, why), Remedy: "specify another host, or let the planner choose",
-	}
+	x.whyNot[p] = x.withReplicaCount(p, ft.Problem{
+		Code: ft.ProblemUnprotected, Reason: fmt.Sprintf("%s cannot take one (%s)", x.o.Host, why), Remedy: "specify another host, or let the planner choose",
+	})
 	return -1
 }
 
+// withReplicaCount begins the reason of a pair's problem with the number of replicas that the pair has.
+func (x *protection) withReplicaCount(p int, problem ft.Problem) ft.Problem {
+	pair := &x.world.snap.Pairs[p]
+	if len(pair.FixedSecondaries()) > 0 {
+		problem.NoFurtherHost = problem.Reason
+	}
+	problem.Reason = fmt.Sprintf("it has %s, and %s", describeReplicaCount(pair), problem.Reason)
+	return problem
+}
+
 // whyNoHost says why no host can take the secondary of a pair.
-func (x *protection) whyNoHost(p int) ft.Problem {
+func (x *protection) whyNoHost(p int) ft.Problem { return x.withReplicaCount(p, x.explainNoHost(p)) }
+
+// explainNoHost is whyNoHost without the number of replicas.
+func (x *protection) explainNoHost(p int) ft.Problem {
 	row := x.world.table.Rows[p]
 	if len(row.Others) > 0 {
-		problem := x.eventual.whyNoHost(p)
-		problem.Reason = fmt.Sprintf("it has %s, and %s", describeReplicaCount(&x.world.snap.Pairs[p]), problem.Reason)
-		return problem
+		return x.eventual.whyNoHost(p)
 	}
-	out, prefix := ft.Problem{Code: ft.ProblemUnprotected}, "it has "+describeReplicaCount(&x.world.snap.Pairs[p])
+	out := ft.Problem{Code: ft.ProblemUnprotected}
 	domain := x.world.table.DescribeDomains(row.Need, row.Primary)
 	constraints := x.eventual.constraints(p)
 	nearest := -1
@@ -253,7 +264,7 @@ func (x *protection) whyNoHost(p int) ft.Problem {
 			ruleObstacle = fmt.Sprintf("%s %s", x.world.snap.Hosts[h].Name, why)
 		case ft.ExcludedUnknown:
 			out.Code = ft.ProblemUnlabelled
-			out.Reason = prefix + ", and " + why
+			out.Reason = why
 			out.Remedy = adviseMissingLabel(x.world.table, row.Need, row.Primary)
 			return out
 		case ft.ExcludedNot, ft.ExcludedHere, ft.ExcludedDown, ft.ExcludedCordoned, ft.ExcludedDraining, ft.ExcludedUnlabelled, ft.ExcludedPrimary, ft.ExcludedDomain, ft.ExcludedUnable,
@@ -262,15 +273,15 @@ func (x *protection) whyNoHost(p int) ft.Problem {
 	}
 	switch cannot, remedy := explainUnableHost(x.world.table, p, row.Primary); {
 	case ruleObstacle != "":
-		out.Reason, out.Remedy = prefix+", and among the hosts with enough capacity, "+ruleObstacle, "relax the rule, or make capacity available on another host"
+		out.Reason, out.Remedy = "among the hosts with enough capacity, "+ruleObstacle, "relax the rule, or make capacity available on another host"
 	case nearest >= 0:
 		name := x.world.snap.Hosts[nearest].Name
-		out.Reason = prefix + fmt.Sprintf(", and no open host outside %s has enough capacity; nearest is %s (%s)", domain, name, x.eventual.needOf(p).Short(x.eventual.capacityFor(p, nearest)))
+		out.Reason = fmt.Sprintf("no open host outside %s has enough capacity; nearest is %s (%s)", domain, name, x.eventual.needOf(p).Short(x.eventual.capacityFor(p, nearest)))
 		out.Remedy = fmt.Sprintf("make capacity available on %s, or add a host outside %s", name, domain)
 	case cannot != "":
-		out.Reason, out.Remedy = prefix+", and "+cannot, remedy
+		out.Reason, out.Remedy = cannot, remedy
 	default:
-		out.Reason = prefix + ", and " + noOpenHost(x.world.table, row.Need, row.Primary)
+		out.Reason = noOpenHost(x.world.table, row.Need, row.Primary)
 		out.Remedy = adviseOpeningHost(x.world.table, row.Need, row.Primary, func(h int) bool { return x.eventual.needOf(p).Fits(x.eventual.capacityFor(p, h)) })
 	}
 	return out

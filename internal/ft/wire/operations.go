@@ -138,6 +138,8 @@ type Remark struct {
 	Pause   *ft.Pause       `json:"pause,omitempty"`
 	View    *RunView        `json:"view,omitempty"`
 	Failure *Failure        `json:"failure,omitempty"`
+	// Subject names the guest or the guests of a note. Clients do not get it, because Text begins with it.
+	Subject string `json:"-"`
 }
 
 // Failure is an error of an operation, for ftctl and for programs.

@@ -44,18 +44,18 @@ const (
 	statusOff = 2
 )
 
-// Status queries a fence device for the power state of a host.
+// Status queries a fence device for the power state of a host. Its error does not name the device.
 func (f Fencer) Status(ctx context.Context, h ft.HostID, d Device) (ft.Power, error) {
 	result, err := call(ctx, h, d, "status")
 	switch {
 	case err != nil:
-		return ft.PowerUnknown, fmt.Errorf("%s: %w", d.Agent, err)
+		return ft.PowerUnknown, err
 	case result.code == statusOn:
 		return ft.PowerOn, nil
 	case result.code == statusOff:
 		return ft.PowerOff, nil
 	}
-	return ft.PowerUnknown, fmt.Errorf("%s: %s", d.Agent, result)
+	return ft.PowerUnknown, errors.New(result.String())
 }
 
 // Off powers off a host. It tries each device or level of devices in turn, and returns the names of the fence agents that

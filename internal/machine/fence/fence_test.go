@@ -70,7 +70,7 @@ func TestWhatIsMissingIsSaid(t *testing.T) {
 	r := newRig(t)
 	d := r.device("")
 	d.Options = nil
-	if _, err := r.Status(t.Context(), "host-b", d); err == nil || !strings.HasSuffix(err.Error(), "fence_file: Failed: You have to enter fence address") {
+	if _, err := r.Status(t.Context(), "host-b", d); err == nil || err.Error() != "Failed: You have to enter fence address" {
 		t.Errorf("status: %v", err)
 	}
 }

@@ -43,11 +43,12 @@ func Details(s *ft.Status, g *ft.GuestStatus) []Detail {
 	if DisplayStateOf(g) == Protected { // Why would repeat the detail that the line "what now" shows.
 		why = g.Reason
 	}
+	whatNow, _ := outlook(g)
 	all := []Detail{
 		{"state", state},
 		{"protection", protection},
 		{"why", why},
-		{"what now", strings.TrimSuffix(strings.TrimSuffix(Outlook(g), ", then:"), ":")},
+		{"what now", whatNow},
 		{"kind", joined(g.Kind, " ", g.Group)},
 		{"method", methods[g.Method]},
 		{"host", placeOf(s, g.Host)},

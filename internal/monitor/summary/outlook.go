@@ -13,6 +13,13 @@ import (
 // returns an empty string if their command needs no explanation. If the text ends with a colon, the caller prints the command
 // after it.
 func Outlook(guests ...*ft.GuestStatus) string {
+	statement, leadIn := outlook(guests...)
+	return statement + leadIn
+}
+
+// outlook returns the two parts of Outlook. leadIn is the ending that introduces the command, and may be empty.
+func outlook(guests ...*ft.GuestStatus) (statement, leadIn string) {
+	const then = ", then:"
 	common, hostsAre := commonRecovery(guests)
 	it := "it"
 	them := "it"
@@ -22,41 +29,42 @@ func Outlook(guests ...*ft.GuestStatus) string {
 		them = "them"
 		its = "their"
 	}
-	precondition := "make sure that " + hostsAre + " off, then:"
+	precondition := "make sure that " + hostsAre + " off"
 	switch common.Recovery {
 	case ft.RecoveryAutomatic:
 		if common.Until.IsZero() {
-			return cmp.Or(common.Detail, "the leader will start "+them+" again")
+			return cmp.Or(common.Detail, "the leader will start "+them+" again"), ""
 		}
-		return fmt.Sprintf("the leader will start %s again at about %s", them, Clock(common.Until))
+		return fmt.Sprintf("the leader will start %s again at about %s", them, Clock(common.Until)), ""
 	case ft.RecoveryWaits:
-		return sentences(common.Detail, fmt.Sprintf("wait until %s, then:", Clock(common.Until)))
+		return sentences(common.Detail, fmt.Sprintf("wait until %s", Clock(common.Until))), then
 	case ft.RecoveryConfirm:
-		return sentences(common.Detail, it+" can be started elsewhere now:")
+		return sentences(common.Detail, it+" can be started elsewhere now"), ":"
 	case ft.RecoveryCheck:
-		return precondition
+		return precondition, then
 	case ft.RecoveryForce, ft.RecoveryOutdated:
 		// Lossless is the advice on how to recover without losing data.
 		if common.LosslessAdvice != "" {
 			precondition = "to start " + them + " anyway, " + precondition
 		}
+		leadIn = then
 		if slices.ContainsFunc(guests, func(g *ft.GuestStatus) bool { return g.Cause == "" }) { // The guest is down although no host has failed.
-			precondition = "to start " + them + " anyway:"
+			precondition, leadIn = "to start "+them+" anyway", ":"
 		}
-		return sentences(sentences(common.LosslessAdvice, common.Detail), precondition)
+		return sentences(sentences(common.LosslessAdvice, common.Detail), precondition), leadIn
 	case ft.RecoveryRestore:
-		return sentences(sentences(common.LosslessAdvice, common.Detail), "the last resort is to restore "+them+":")
+		return sentences(sentences(common.LosslessAdvice, common.Detail), "the last resort is to restore "+them), ":"
 	case ft.RecoveryBlocked:
-		return sentences(it+" cannot be started elsewhere now", common.Detail)
+		return sentences(it+" cannot be started elsewhere now", common.Detail), ""
 	case ft.RecoveryManual:
-		return fmt.Sprintf("unless %s application has taken over, make sure that %s off, promote the secondary yourself, and use ftctl pair set", its, hostsAre)
+		return fmt.Sprintf("unless %s application has taken over, make sure that %s off, promote the secondary yourself, and use ftctl pair set", its, hostsAre), ""
 	case ft.RecoveryNone:
-		return sentences(fmt.Sprintf("%s can run again only when %s host is online again", it, its), common.Detail)
+		return sentences(fmt.Sprintf("%s can run again only when %s host is online again", it, its), common.Detail), ""
 	case ft.RecoveryResync:
-		return sentences(fmt.Sprintf("the leader will start protecting %s again at %s", them, Clock(common.Until)), common.Detail)
+		return sentences(fmt.Sprintf("the leader will start protecting %s again at %s", them, Clock(common.Until)), common.Detail), ""
 	case ft.RecoveryRepair:
 	}
-	return common.Detail
+	return common.Detail, ""
 }
 
 // commonRecovery merges the recovery states of several guests into one that is true for all of them. It also returns their

@@ -3,8 +3,8 @@ package disk
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -147,7 +147,7 @@ func (v *Verified) follow(log operation.Log, p *ft.PairStatus) {
 	}
 	if percent := v.Verification.Percent(); v.isRunning() && percent >= v.shownPercent+10 {
 		v.shownPercent = percent
-		log.Say("%s: %d%% compared", v.Called(), percent)
+		log.Note(v.Called(), fmt.Sprintf("%d%% compared", percent))
 	}
 }
 
@@ -189,7 +189,11 @@ func (g *Verify) begin(ctx context.Context, l Leader, r *operation.Run, v *Verif
 	switch started, err := l.Verify(ctx, g.request(&r.State, v)); {
 	case err == nil:
 		v.Verification, v.lastSeenAt = &started, time.Now()
-		r.Say("Comparing %s with its replica%s", v.Guest, strings.TrimSuffix(" on "+string(v.Replica), " on "))
+		if v.Replica == "" {
+			r.Say("Comparing %s with its replica", v.Guest)
+		} else {
+			r.Say("Comparing %s with its replica on %s", v.Guest, v.Replica)
+		}
 	case operation.IsBusy(err): // This wait has no time limit.
 		v.firstRequestAt = time.Time{}
 	case ctx.Err() != nil: // The next leader continues.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -127,10 +126,10 @@ func (t *turn) againIfUnavailable(err error) error {
 func quieten(r *operation.Run, say func(format string, args ...any)) (restore func()) {
 	log := r.Log
 	r.Log = func(remark wire.Remark) {
-		switch guest, _, isNote := strings.Cut(remark.Text, ": "); {
+		switch {
 		case remark.Kind == wire.RemarkEnd:
 			log(remark)
-		case remark.Kind == wire.RemarkSay && isNote && len(summary.Find(&r.Status, guest)) > 0:
+		case remark.Subject != "" && len(summary.Find(&r.Status, remark.Subject)) > 0:
 			say("%s", remark.Text)
 		}
 	}

@@ -53,7 +53,7 @@ func AwaitFailovers(ctx context.Context, l Failovers, r *operation.Run, all []Be
 			return true
 		}
 		if p := all[0].View.Protection; p != nil && p.Switchover != nil && time.Since(progressShownAt) >= progressInterval {
-			r.Say("%s: %v", all[0].Name, p.Switchover)
+			r.Note(all[0].Name, fmt.Sprint(p.Switchover))
 			progressShownAt = time.Now()
 		}
 		return false
