@@ -72,6 +72,11 @@ type GuestStatus struct {
 	Ignored bool `json:"ignored,omitempty"`
 	// Reason is why the guest is not running, or what is wrong with its protection, in a sentence. Omitted if nothing is wrong.
 	Reason string `json:"reason,omitempty"`
+	// ReasonCodes has the codes of the reasons in `reason` and then in `detail`, so that scripts need not match their text. A
+	// reason comes before its parts. Omitted if there are none.
+	ReasonCodes []string `json:"reason_codes,omitempty"`
+	// Explanation has the values of Reason and Detail, which only the leader knows. Use SetReason and SetDetail to change them.
+	Explanation Explanation `json:"-"`
 	// StartError is the error that libvirt returned when the guest's own host tried to start it. Omitted unless the guest is
 	// down for that reason.
 	StartError string `json:"start_error,omitempty"`

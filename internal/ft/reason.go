@@ -41,8 +41,22 @@ type Reason struct {
 // IsZero reports whether there is no reason.
 func (r Reason) IsZero() bool { return r.kind == nil }
 
+// IsOf reports whether the reason itself is of a kind.
+func (r Reason) IsOf(kind *ReasonKind) bool { return r.kind == kind }
+
 // Has reports whether the reason, or a reason among its arguments, is of a kind.
 func (r Reason) Has(kind *ReasonKind) bool { return slices.Contains(r.kinds(), kind) }
+
+// ArgumentsOf returns the arguments of the reason if it is of a kind, and otherwise nil.
+func (r Reason) ArgumentsOf(kind *ReasonKind) []any {
+	if !r.IsOf(kind) {
+		return nil
+	}
+	return slices.Clone(r.args)
+}
+
+// Equal reports whether two reasons have the same text.
+func (r Reason) Equal(other Reason) bool { return r.String() == other.String() }
 
 // Codes returns the code of the reason, followed by those of the reasons among its arguments.
 func (r Reason) Codes() (codes []string) {

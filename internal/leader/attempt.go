@@ -22,13 +22,13 @@ type Attempt struct {
 	// TargetLost is true if the secondary's host was lost after it may have been asked to serve.
 	TargetLost bool
 	// WaitReason tells operators why the failover stays open: its target is lost, it is being given up, or it waits for another guest.
-	WaitReason string
+	WaitReason ft.Reason
 	// Queued is true if the guest is only waiting for its turn to start, so that no operator has to act.
 	Queued bool
 	// GivingUpSince is the time since which the leader has had a reason to abandon the failover, and Why is that reason. GivingUpSince is
 	// zero if there is no such reason.
 	GivingUpSince time.Time
-	Why           string
+	Why           ft.Reason
 	// WithdrawAsked is when this leader last asked the secondary's host to withdraw.
 	WithdrawAsked time.Time
 }
@@ -41,12 +41,12 @@ func (s State) Attempt(record ft.FailoverRecord) Attempt {
 	return Attempt{}
 }
 
-// Offer is a failover that may begin now. Its strings are those of the verdict that allows it.
+// Offer is a failover that may begin now. Its reasons are those of the verdict that allows it.
 type Offer struct {
 	Failover       ft.Failover
-	ForceReason    string // why the failover needs --force
-	CheckAdvice    string // what an operator should check before confirming it
-	LosslessAdvice string // how to recover the guest with all of its data instead
+	ForceReason    ft.Reason // why the failover needs --force
+	CheckAdvice    ft.Reason // what an operator should check before confirming it
+	LosslessAdvice ft.Reason // how to recover the guest with all of its data instead
 	// Ended is true if the primary's process has exited on a live host.
 	Ended bool
 	// StartFailure is the reason why the guest's own host could not start it. It is nil if no start was withdrawn.
@@ -57,13 +57,13 @@ type Offer struct {
 // that they have stopped, and how long that takes.
 type Waiting struct {
 	Host ft.HostID
-	Text string
+	Text ft.Reason
 }
 
-// Trouble returns why the guest of an open failover is not running yet. It returns an empty string if nothing has gone wrong.
-func (s State) Trouble(record ft.FailoverRecord) string {
-	if attempt := s.Attempt(record); attempt.WaitReason != "" && !attempt.Queued {
+// Trouble returns why the guest of an open failover is not running yet. It returns no reason if nothing has gone wrong.
+func (s State) Trouble(record ft.FailoverRecord) ft.Reason {
+	if attempt := s.Attempt(record); !attempt.WaitReason.IsZero() && !attempt.Queued {
 		return attempt.WaitReason
 	}
-	return s.Replies.LastError(record)
+	return ft.Verbatim(s.Replies.LastError(record))
 }

@@ -14,7 +14,7 @@ func TestBraking(t *testing.T) {
 		want   string
 	}{{true, 0, "moves resume after"}, {true, time.Hour, ""}, {false, time.Hour, "ftctl resume"}} {
 		s := State{Brake: &Braked{Last: lost}, Settings: Settings{Reprotect: Reprotection{Always: tt.always}}}
-		if got := s.Braking(lost.Add(tt.after)); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+		if got := s.Braking(lost.Add(tt.after)).String(); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
 			t.Errorf("%+v: got %q", tt, got)
 		}
 	}

@@ -4,13 +4,14 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 )
 
 // FailbackProgress is the leader's memory of a guest whose failback is open, or that is waiting for an automatic failback.
 type FailbackProgress struct {
 	Requested time.Time // the time of the open request; zero if there is none
-	// Detail says what is being done, or what the guest is waiting for. It is empty while the guest only waits for its turn.
-	Detail            string
+	// Detail says what is being done, or what the guest is waiting for. It is zero while the guest only waits for its turn.
+	Detail            ft.Reason
 	StuckSince        time.Time // since when the guest has been unable to move; zero if it is able
 	NextPlan          time.Time // when an automatic failback may be planned again, after a plan in which the guest could not return
 	IsDue             bool      // an operation may begin the automatic failback now
@@ -21,7 +22,7 @@ type FailbackProgress struct {
 // HasPendingFailbacks reports whether any open failback may take its next step, or end, at any moment.
 func (s State) HasPendingFailbacks() bool {
 	for _, progress := range s.Failbacks {
-		if !progress.Requested.IsZero() && progress.Detail == "" {
+		if !progress.Requested.IsZero() && progress.Detail.IsZero() {
 			return true
 		}
 	}
@@ -56,14 +57,14 @@ type DoneMove struct {
 type StartSlot struct {
 	Since     time.Time // when this leader first saw the guest waiting
 	GrantedAt time.Time // when the guest was allowed to start; zero if it is still waiting
-	NotYet    string    // why the guest must still wait
+	NotYet    ft.Reason // why the guest must still wait
 }
 
-// NotYet returns why a guest must not start now, or an empty string if it may. If any guest has start-order settings, a guest
+// NotYet returns why a guest must not start now, or no reason if it may. If any guest has start-order settings, a guest
 // must also wait until a Step has put it in the queue.
-func (s State) NotYet(pair string) string {
+func (s State) NotYet(pair string) ft.Reason {
 	if slot, seen := s.StartSlots[pair]; seen || !s.Ordered && s.Term != 0 { // Term is zero before the first Step
 		return slot.NotYet
 	}
-	return "the leader has not placed it in the start order yet"
+	return reasons.NotInStartOrderYet.With()
 }

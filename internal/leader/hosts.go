@@ -1,12 +1,12 @@
 package leader
 
 import (
-	"fmt"
 	"maps"
 	"math"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 )
 
 // Braked is the state of the mass-failure brake, which holds back automatic moves and fencing after many hosts were lost at
@@ -14,7 +14,7 @@ import (
 // have failed. Each Step updates this state in TrackLostHosts. The actions resume when the hosts return or an operator confirms
 // their loss.
 type Braked struct {
-	Text  string // "3 of 12 hosts lost in 20s (rack fd3)"
+	Text  ft.Reason // "3 of 12 hosts lost in 20s (rack fd3)"
 	Hosts []ft.HostID
 	Last  time.Time // when the last of these hosts was lost
 	Runs  uint64    // the number of plans started until then; an operator who applies a later plan thereby confirms the loss
@@ -56,23 +56,23 @@ func (s State) SilenceOf(now time.Time, v *ft.View, h ft.HostID) time.Duration {
 	return now.Sub(since)
 }
 
-// WhyBraked returns why the mass-failure brake keeps a running plan from starting moves, or an empty string. A running plan waits
+// WhyBraked returns why the mass-failure brake keeps a running plan from starting moves, or no reason. A running plan waits
 // only until no further host has been lost for brake_within, because an operator has requested it and each move is checked
 // again before it starts.
-func (s State) WhyBraked(now time.Time) string {
+func (s State) WhyBraked(now time.Time) ft.Reason {
 	brake, within := s.Brake, s.Settings.Brake.Window()
 	if brake == nil || now.Sub(brake.Last) >= within {
-		return ""
+		return ft.Reason{}
 	}
-	return fmt.Sprintf("%s: moves resume after %v without another loss", brake.Text, within)
+	return reasons.BrakeHoldsMoves.With(brake.Text, within)
 }
 
-// Braking returns why the mass-failure brake keeps guests from getting new secondaries, and what ends the wait. It returns an
-// empty string if they need not wait. If the leader always restores protection, the guests wait only as long as a running plan
+// Braking returns why the mass-failure brake keeps guests from getting new secondaries, and what ends the wait. It returns no
+// reason if they need not wait. If the leader always restores protection, the guests wait only as long as a running plan
 // does.
-func (s State) Braking(now time.Time) string {
+func (s State) Braking(now time.Time) ft.Reason {
 	if s.Brake == nil || s.Settings.Reprotect.Always {
 		return s.WhyBraked(now)
 	}
-	return s.Brake.Text + "; run ftctl resume to confirm the loss"
+	return reasons.BrakeAwaitsOperator.With(s.Brake.Text)
 }

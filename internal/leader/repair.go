@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/retry"
 )
@@ -31,7 +32,7 @@ type RepairState struct {
 	// NeedsSecondary is true if the guest is missing a secondary now. Waits then describes what it is waiting for, and Until is the end
 	// of the wait, or zero if that is unknown.
 	NeedsSecondary bool
-	WaitReason     string
+	WaitReason     ft.Reason
 	Until          time.Time
 	Held           bool // true if the reason for the wait applies to other guests too
 	// ResyncsTo is the host on which the running plan will create a mirrored guest's next replica. It is empty if there is no
@@ -44,8 +45,8 @@ type RepairState struct {
 
 	Failures     int
 	FailingSince time.Time   // the time of the first failure
-	Failure      string      // the message of the last failure
-	NoHostReason string      // why no host can take the secondary; empty if one could
+	Failure      ft.Reason   // the reason for the last failure
+	NoHostReason ft.Reason   // why no host can take the secondary; zero if one could
 	RetryAt      time.Time   // when to plan again
 	Avoid        []ft.HostID // the hosts on which the repair has failed, sorted
 	Unfit        []ft.HostID // the hosts on which the planner would not let an outdated replica rejoin
@@ -59,13 +60,13 @@ type RepairState struct {
 }
 
 // AfterFailure returns the state after a failure on a host.
-func (w RepairState) AfterFailure(now time.Time, host ft.HostID, code, text string) RepairState {
+func (w RepairState) AfterFailure(now time.Time, host ft.HostID, code string, why ft.Reason) RepairState {
 	w.Failures++
 	w.FailingSince = cmp.Or(w.FailingSince, now)
 	w.Newest = ""
 	w.ProtectedSince = time.Time{}
-	w.Failure = text
-	w.NoHostReason = ""
+	w.Failure = why
+	w.NoHostReason = ft.Reason{}
 	w.RetryAt = now.Add(retry.TripledDelay(repairDelayFirst, w.Failures, repairDelayMax))
 	options := retry.OptionsOf(code)
 	switch {
@@ -85,7 +86,7 @@ func WithHostAdded(hosts []ft.HostID, more ft.HostID) []ft.HostID {
 
 // AfterNoHostFound returns the state after a plan has found no host. If hosts were being avoided, the next plan tries them again.
 // Otherwise the next attempt is aligned to LookEvery, so that all guests without a host are planned for together.
-func (w RepairState) AfterNoHostFound(now time.Time, why string) RepairState {
+func (w RepairState) AfterNoHostFound(now time.Time, why ft.Reason) RepairState {
 	if len(w.Avoid) == 0 {
 		w.NoHostReason = why
 		w.WaitReason = why
@@ -107,7 +108,7 @@ func (s State) Avoiding(in ft.Snapshot, pair string) ft.Snapshot {
 // HasPendingRepairs reports whether any guest is waiting for a secondary that it may get at any moment.
 func (s State) HasPendingRepairs() bool {
 	for _, repair := range s.Repairs {
-		if repair.NeedsSecondary && repair.NoHostReason == "" {
+		if repair.NeedsSecondary && repair.NoHostReason.IsZero() {
 			return true
 		}
 	}
@@ -119,23 +120,23 @@ func (s State) Explain(pair string, p ft.PairProtection) ft.PairProtection {
 	repair := s.Repairs[pair]
 	// A generation up to Began means that the guest has had no replica since its protection began.
 	if request := s.Ledger.Request(pair); !repair.NeedsSecondary && request.State == ft.RequestWithdrawn && p.Generation <= s.Ledger.FailoverRecord(pair).LastKnown.BeganGeneration {
-		repair.WaitReason = "its first replica could not be created; " + request.Why
+		repair.WaitReason = reasons.FirstReplicaNotCreated.With(request.Why)
 	}
 	if p.Wanted > 0 { // the guest has a replica set
 		p.NextAttempt = repair.Until.Round(time.Second)
 	}
-	if repair.WaitReason == "" || p.State != ft.ProtectionUnprotected {
+	if repair.WaitReason.IsZero() || p.State != ft.ProtectionUnprotected {
 		return p
 	}
 	p.NextAttempt = repair.Until.Round(time.Second)
 	switch {
 	case phrase.IsBlockedByReplica(p.Reason): // the guest must be released first, so its next replica does not matter yet
 	case repair.ResyncsTo != "": // the reason for the missing replica is irrelevant by now
-		p.Reason = "no replica; " + repair.WaitReason
-	case p.Reason == "", p.Unexplained:
-		p.Reason = repair.WaitReason
+		p.SetReason(reasons.NoReplicaYet.With(repair.WaitReason))
+	case p.Reason == "", p.Explanation.IsOf(reasons.NoReplica):
+		p.SetReason(repair.WaitReason)
 	default:
-		p.Reason += "; " + repair.WaitReason
+		p.SetReason(ft.JoinReasons("; ", p.Why(), repair.WaitReason))
 	}
 	return p
 }
@@ -147,11 +148,11 @@ func (s State) Progress(l *ledger.Ledger, pair string) wire.ReplicaProgress {
 		p.Plan, p.Move = l.Run.Plan.ID, l.Run.Ref(i)
 	}
 	if p.State == "" {
-		p.State, p.Why = ft.RequestWithdrawn, "the leader has no request for it, because its protection was ended"
+		p.State, p.Why = ft.RequestWithdrawn, reasons.NoReplicaRequest.With().String()
 	}
 	if repair := s.Repairs[pair]; p.Open() && repair.Asked.Equal(p.At) {
 		planIsRunning := l.Run != nil && l.Run.Outcome == ft.RunRunning
-		p.Waits = repair.WaitReason
+		p.Waits = repair.WaitReason.String()
 		p.Held = repair.Held && (l.Controls.Pause != nil || planIsRunning)
 	}
 	return p

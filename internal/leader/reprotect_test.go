@@ -15,9 +15,9 @@ func TestTheReasonOfABlockedGuestIsNotExtended(t *testing.T) {
 		repair         RepairState
 		reported, want string
 	}{
-		"blocked":                 {RepairState{WaitReason: waitReason}, blocked, blocked},
-		"blocked before a resync": {RepairState{WaitReason: waitReason, ResyncsTo: "host-c"}, blocked, blocked},
-		"not blocked":             {RepairState{WaitReason: waitReason}, "its replica was lost", "its replica was lost; " + waitReason},
+		"blocked":                 {RepairState{WaitReason: ft.Verbatim(waitReason)}, blocked, blocked},
+		"blocked before a resync": {RepairState{WaitReason: ft.Verbatim(waitReason), ResyncsTo: "host-c"}, blocked, blocked},
+		"not blocked":             {RepairState{WaitReason: ft.Verbatim(waitReason)}, "its replica was lost", "its replica was lost; " + waitReason},
 	} {
 		state := State{Repairs: map[string]RepairState{"web": test.repair}}
 		got := state.Explain("web", ft.PairProtection{State: ft.ProtectionUnprotected, Reason: test.reported})

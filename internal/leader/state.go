@@ -52,7 +52,7 @@ type State struct {
 	Brake *Braked
 	// AutoNext is when the automatic mode may plan again. AutoNote is the reason why its last attempt started no plan.
 	AutoNext time.Time
-	AutoNote string
+	AutoNote ft.Reason
 	// CrowdedSince is since when this leader has seen that the replicas of a guest could be farther apart, by pair.
 	CrowdedSince map[string]time.Time
 	// UnevenSince is since when the hosts' memory use has differed by more than Auto.Even. EvenNext is when it will be checked
@@ -117,8 +117,8 @@ type State struct {
 
 	// Auto is the status of the automatic mode.
 	Auto ft.AutoStatus
-	// HoldReason is the reason why no further move may start now. It is empty if nothing prevents moves.
-	HoldReason string
+	// HoldReason is the reason why no further move may start now. It is zero if nothing prevents moves.
+	HoldReason ft.Reason
 }
 
 // Interrupted returns the state to continue with after a batch of actions was interrupted. next is the state that Step returned

@@ -27,14 +27,3 @@ func OneIf(b bool) int {
 	}
 	return 0
 }
-
-// JoinReasons joins the non-empty reasons with semicolons.
-func JoinReasons(reasons ...string) (list string) {
-	for _, reason := range reasons {
-		if list != "" && reason != "" {
-			list += "; "
-		}
-		list += reason
-	}
-	return list
-}

@@ -1,11 +1,8 @@
 package assess
 
 import (
-	"errors"
-	"fmt"
-
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/ft/reasons"
 )
 
 // A mirrored guest can break down without crashing: its QEMU hangs, or it has received an I/O error (see ft.Breakdown). Its host
@@ -17,24 +14,24 @@ import (
 func (a *Assessment) CheckTermination() error {
 	switch {
 	case a.primary.Guest.Lingers:
-		return errors.New("its killed QEMU may still write to its shared disks")
+		return reasons.KilledProcessLingers.With()
 	case a.primary.Guest.Breakdown == ft.BreakdownHangInJob:
-		return errors.New("it may be busy with a dump, a save, a snapshot or the start of a backup")
+		return reasons.MayBeBusyWithJob.With()
 	case !a.TargetIsRequired(), !a.target.GetsHeartbeats(), !a.target.State(a.record).CanTakeOver():
-		return errors.New("it has no replica in sync")
+		return reasons.NoReplicaInSync.With()
 	case !a.target.IsReady():
-		return fmt.Errorf("%s could not start it", a.target.Host.Host)
+		return reasons.TargetCouldNotStart.With(a.target.Host.Host)
 	case a.primary.Guest.Transient:
-		return errors.New("it is transient")
+		return reasons.IsTransient.With()
 	case HasCrashedEverywhere(a.record.LastKnown.Crashes, a.primaryHost):
-		return errors.New("it has crashed repeatedly")
-	case a.state.AwaitsArchives, WhyNoAutomaticStart(&a.state.Ledger, a.primary.Guest.UUID) != "":
-		return errors.New("it may be running on an archive")
+		return reasons.CrashedRepeatedly.With()
+	case a.state.AwaitsArchives, !WhyNoAutomaticStart(&a.state.Ledger, a.primary.Guest.UUID).IsZero():
+		return reasons.MayRunOnArchive.With()
 	case !a.state.Automatic(a.now):
-		return errors.New("failover.mode is not auto, or the cluster is paused")
+		return reasons.FailoversNotAutomatic.With()
 	}
-	if why := leader.JoinReasons(reasonOf(a.checkCluster(), a.checkMemory()), a.riskOfChangedDisks(), a.intendedStopText()); why != "" {
-		return errors.New(why)
+	if why := ft.JoinReasons("; ", reasonOf(a.checkCluster(), a.checkMemory()), a.riskOfChangedDisks(), a.intendedStopText()); !why.IsZero() {
+		return why
 	}
 	return nil
 }

@@ -1,9 +1,8 @@
 package assess
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 )
 
@@ -31,16 +30,16 @@ func certaintyOf(s leader.State, host ft.HostID, hostView *ft.HostView) certaint
 	return hostSilent
 }
 
-// riskText returns why the guest may still run on the host, or an empty string if it is certainly off.
-func (c certainty) riskText(host ft.HostID) string {
+// riskText returns why the guest may still run on the host, or no reason if it is certainly off.
+func (c certainty) riskText(host ft.HostID) ft.Reason {
 	switch c {
 	case certainlyOff:
-		return ""
+		return ft.Reason{}
 	case hostUnknown:
-		return "it is not known where it was running: check whether it still accepts writes, and stop it"
+		return reasons.LastHostUnknown.With()
 	case agentStopped:
-		return fmt.Sprintf("the agent of %[1]s was stopped, and its guests may still be running. Start the agent, or switch the host off (ftctl fence %[1]s)", host)
+		return reasons.GuestsRunWithoutAgent.With(host)
 	case hostSilent:
 	}
-	return fmt.Sprintf("nobody knows that %[1]s is off. Check its power, or switch it off with ftctl fence %[1]s", host)
+	return reasons.NotKnownToBeOff.With(host)
 }

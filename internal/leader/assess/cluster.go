@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -139,10 +140,10 @@ func (c *Cluster) OpenRequest(pair string) ft.ReplicaRequest {
 // IsForgotten reports whether an operator has declared a host gone for good.
 func (c *Cluster) IsForgotten(h ft.HostID) bool { return c.State.Ledger.Controls.Forgot(h) }
 
-// PauseText describes the operator's pause of the cluster, or returns an empty string if it is not paused.
-func (c *Cluster) PauseText() string {
+// PauseText describes the operator's pause of the cluster, or returns no reason if it is not paused.
+func (c *Cluster) PauseText() ft.Reason {
 	if p := c.State.Ledger.Controls.Pause; p != nil && !p.Over(c.Now) {
-		return p.String()
+		return reasons.PausedByOperator.With(p.String())
 	}
-	return ""
+	return ft.Reason{}
 }

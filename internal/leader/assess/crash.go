@@ -44,7 +44,7 @@ func (a *Assessment) ReplicaCanStart() bool {
 	if !a.crashedWithCurrentReplica() || a.checkMemory() != nil {
 		return false
 	}
-	return a.target.IsReady() && reported.HasReported(a.target.Host) && a.riskOfRestart() == ""
+	return a.target.IsReady() && reported.HasReported(a.target.Host) && a.riskOfRestart().IsZero()
 }
 
 // crashedWithCurrentReplica reports whether the guest's host says that the guest has crashed, and a replica with all of its writes can take over.

@@ -1,10 +1,8 @@
 package assess
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -33,21 +31,21 @@ func (a *Assessment) targetUnsent() ft.Unsent {
 	return a.record.LastKnown.Unsent.With(a.target.Health().Unsent)
 }
 
-// riskOfChangedDisks returns why changed disks, a changed TPM or a changed definition may break the guest after a failover, or an
-// empty string. For example, a volume group may span a new disk that the replica does not have. Nobody can know that the guest has
+// riskOfChangedDisks returns why changed disks, a changed TPM or a changed definition may break the guest after a failover, or no
+// reason. For example, a volume group may span a new disk that the replica does not have. Nobody can know that the guest has
 // not written to such a disk just before its host was lost.
-func (a *Assessment) riskOfChangedDisks() (why string) {
+func (a *Assessment) riskOfChangedDisks() (why ft.Reason) {
 	changes, unsent := a.targetDiskChanges(), a.targetUnsent()
 	if len(changes.Added) > 0 {
-		why = fmt.Sprintf("its replica on %s is missing the new %s, which the guest may have written to, and a failover would start the guest without that data", a.target.Host.Host, ft.NameDisks(changes.Added))
+		why = reasons.FailoverWithoutNewDisks.With(a.target.Host.Host, ft.NameDisks(changes.Added))
 	} else if unsent.Disk {
-		why = fmt.Sprintf("its replica on %s may be missing a disk that was attached to the guest, and a failover would start the guest without that data", a.target.Host.Host)
+		why = reasons.MayMissNewDisk.With(a.target.Host.Host)
 	}
 	if unsent.TPM {
-		why = leader.JoinReasons(why, fmt.Sprintf("its replica on %s may be missing the last change of the guest's TPM, and a failover would lose any key stored with it", a.target.Host.Host))
+		why = ft.JoinReasons("; ", why, reasons.MayMissTPMChange.With(a.target.Host.Host))
 	}
 	if changes.Moved {
-		why = leader.JoinReasons(why, "a disk on shared storage was detached or has a different image, and a failover would start the guest with the old one")
+		why = ft.JoinReasons("; ", why, reasons.FailoverWithOldSharedDisk.With())
 	}
-	return leader.JoinReasons(why, reported.OfflineChangesText(a.record, a.instances))
+	return ft.JoinReasons("; ", why, reported.OfflineChangesReason(a.record, a.instances))
 }

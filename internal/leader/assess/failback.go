@@ -1,10 +1,8 @@
 package assess
 
 import (
-	"fmt"
-
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/allowedhosts"
 )
 
@@ -17,34 +15,34 @@ func (c *Cluster) FailbackIsPending(pair string) bool {
 	if c.State.Settings.Auto.Failback == 0 || !IsAway(record) || c.View.ProtectedPair(pair) == nil {
 		return false
 	}
-	return c.WhyNeverAutomatic(record) == ""
+	return c.WhyNeverAutomatic(record).IsZero()
 }
 
 // WhyNeverAutomatic returns why a guest does not return to its preferred host without an operator, however long it waits.
-// Otherwise it returns an empty string.
-func (c *Cluster) WhyNeverAutomatic(record ft.FailoverRecord) string {
+// Otherwise it returns no reason.
+func (c *Cluster) WhyNeverAutomatic(record ft.FailoverRecord) ft.Reason {
 	p, pairView := c.PairNow(record.Pair), c.View.ProtectedPair(record.Pair)
 	to := record.Hosts.Preferred
 	switch {
 	case !p.Mechanism.Has(ft.DiskReplica) || pairView.OnSharedStorage || pairView.Protection.Shared:
-		return "it needs ftctl failback, because only mirrored guests with local disks return automatically"
+		return reasons.FailbackIsManual.With()
 	case record.FailedOn == to:
-		return fmt.Sprintf("its disk or its start has failed on %s; after the repair, run ftctl failback %s", to, text.Shell(p.Called()))
+		return reasons.FailedOnPreferredHost.With(to, p.Called())
 	case c.IsForgotten(to):
-		return fmt.Sprintf("%s is gone for good", to)
+		return reasons.FailbackHostGone.With(to)
 	case !allowedhosts.IsAllowed(c.View, p, to):
-		return fmt.Sprintf("%s is not among its allowed hosts", to)
+		return reasons.FailbackHostNotAllowed.With(to)
 	}
 	return c.WhyClientsWouldLose(record.Pair, to)
 }
 
-// WhyClientsWouldLose returns why a guest is not moved to a host automatically although it could run there, or an empty string if its
+// WhyClientsWouldLose returns why a guest is not moved to a host automatically although it could run there, or no reason if its
 // address is not known to stay behind. The guest works where it is, so the move could only do harm.
-func (c *Cluster) WhyClientsWouldLose(pair string, to ft.HostID) string {
+func (c *Cluster) WhyClientsWouldLose(pair string, to ft.HostID) ft.Reason {
 	if why := c.AddressOf(pair).WhyItStaysBehind(to); why != "" {
-		return "it does not return automatically, because its address would stay behind; " + why
+		return reasons.FailbackWouldLoseAddress.With(why)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // IsAway reports whether a protected guest is not on its preferred host.

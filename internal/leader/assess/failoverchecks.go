@@ -1,12 +1,11 @@
 package assess
 
 import (
-	"errors"
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -18,8 +17,6 @@ import (
 //
 // Membership (the gossip protocol) sees each host as alive, suspect or dead. A switchover is a live migration of a guest to its
 // replica's host, after which the two swap roles.
-
-var errHostUnknown = errors.New("it is not known which host it is running on")
 
 // CheckTarget returns nil if the cluster is ready for a failover and the target has lost contact with the primary.
 func (a *Assessment) CheckTarget() error {
@@ -35,18 +32,18 @@ func (a *Assessment) checkCluster() error {
 	target, pair := a.target, a.pairInView
 	switch {
 	case !a.view.Majority:
-		return errors.New("the leader has no majority")
+		return reasons.LeaderWithoutMajority.With()
 	case a.record.FailoverInProgress():
-		return fmt.Errorf("its failover to %s is under way", a.record.Failover.To)
+		return reasons.FailoverUnderWay.With(a.record.Failover.To)
 	case pair == nil && a.view.DeletedPair(a.pair) == nil:
-		return errors.New("it is not protected")
+		return reasons.NotProtected.With()
 	case pair != nil && pair.Conflict != "":
-		return errors.New("ftagent takes no action on it: " + pair.Conflict)
+		return reasons.ConflictBlocksAction.With(pair.Conflict)
 	case target.Host.State != ft.StateAlive || !target.Host.Fresh:
-		return fmt.Errorf("%s, the host of its %s, is not responding", target.Host.Host, phrase.Secondary(a.Kind()))
+		return reasons.TargetHostSilent.With(target.Host.Host, phrase.Secondary(a.Kind()))
 	}
 	if host := a.activeElsewhere(); host != "" {
-		return fmt.Errorf("it is running on %s", host)
+		return reasons.RunsElsewhere.With(host)
 	}
 	return nil
 }
@@ -84,8 +81,7 @@ func (a *Assessment) checkDisconnected() error {
 		return a.connectedError()
 	case ft.ProtectionSeeding, ft.ProtectionUnknown:
 	}
-	return fmt.Errorf("it is not known yet whether its %s on %s has lost contact with %s",
-		phrase.Secondary(a.Kind()), target.Host.Host, phrase.ByKind(a.Kind(), "the guest", "the primary"))
+	return reasons.ContactUnknown.With(phrase.Secondary(a.Kind()), target.Host.Host, phrase.ByKind(a.Kind(), "the guest", "the primary"))
 }
 
 // connectedError is the refusal for a target that still has a connection to the primary.
@@ -93,14 +89,14 @@ func (a *Assessment) connectedError() error {
 	host := a.target.Host.Host
 	switch {
 	case !a.targetIsDiskReplica():
-		return fmt.Errorf("its secondary on %s is still receiving checkpoints, so its primary is running", host)
+		return reasons.SecondaryGetsCheckpoints.With(host)
 	case a.activeOnLiveHost():
-		return fmt.Errorf("it is running on %s, and its replica on %s is still connected to it", a.primaryHost, host)
+		return reasons.RunsWithReplica.With(a.primaryHost, host)
 	case a.shutOffOnPrimaryHost():
 		return a.shutOffError()
 	}
 	// If the guest's host was reset, the connection may look alive for hours.
-	return fmt.Errorf("its replica on %s is still connected to it, as far as is known; try again in a few seconds", host)
+	return reasons.ReplicaStillConnected.With(host)
 }
 
 // checkPrimaryStopped returns nil if the primary's host is dead, is unknown to membership, or has reported that the guest has
@@ -110,13 +106,13 @@ func (a *Assessment) checkPrimaryStopped() error {
 	primaryHost := a.view.Host(a.primaryHost)
 	switch {
 	case primaryHost == nil && a.primaryHost == "":
-		return errHostUnknown
+		return reasons.PrimaryHostUnknown.With()
 	case primaryHost == nil:
 		return nil
 	case a.agentJustLeft(primaryHost):
-		return fmt.Errorf("the agent of %s was stopped, and its guests may still be running", a.primaryHost)
+		return reasons.AgentJustStopped.With(a.primaryHost)
 	case primaryHost.State == ft.StateSuspect:
-		return fmt.Errorf("%s is not responding, but has not been declared dead yet", a.primaryHost)
+		return reasons.HostNotDeadYet.With(a.primaryHost)
 	case primaryHost.State == ft.StateDead:
 		return nil
 	}
@@ -140,25 +136,25 @@ func (a *Assessment) checkEndReported(primaryHost *ft.HostView) error {
 	case a.crashedWithCurrentReplica():
 		return nil
 	case a.PrimaryActive() && a.primary.Guest.State == ft.GuestPaused:
-		return fmt.Errorf("%s is paused on %s, which is alive and will request permission to resume it", phrase.Primary(a.Kind()), a.primaryHost)
+		return reasons.PausedOnLiveHost.With(phrase.Primary(a.Kind()), a.primaryHost)
 	case a.PrimaryActive():
-		return fmt.Errorf("%s is running on %s", phrase.Primary(a.Kind()), a.primaryHost)
+		return reasons.PrimaryRuns.With(phrase.Primary(a.Kind()), a.primaryHost)
 	case a.startWasWithdrawn():
 		return nil
 	case a.isGoneFromPrimaryHost():
 		target := ft.LeaseHolder{Host: a.target.Host.Host, UUID: a.target.Guest.UUID}
 		if host := ServedElsewhere(a.view, a.record.Ownership, target); host != "" {
-			return fmt.Errorf("it is running on %s", host)
+			return reasons.RunsElsewhere.With(host)
 		}
 	case a.shutOffOnPrimaryHost():
 		return a.shutOffError()
 	case !primaryHost.Known || !primaryHost.Fresh:
-		return fmt.Errorf("%s is alive, but has not reported its guests", a.primaryHost)
+		return reasons.GuestsNotReportedYet.With(a.primaryHost)
 	}
 	if since, gone := a.state.GoneSince[a.pair]; gone && a.now.Sub(since) >= goneConfirmDelay {
 		return nil
 	}
-	return fmt.Errorf("%s has just disappeared from %s; try again in a few seconds", phrase.Primary(a.Kind()), a.primaryHost)
+	return reasons.JustDisappeared.With(phrase.Primary(a.Kind()), a.primaryHost)
 }
 
 // isGoneFromPrimaryHost reports whether a mirrored guest is absent from the current report of its primary host.
@@ -198,9 +194,9 @@ func (a *Assessment) leavesEmptyPrimaryHost() bool {
 // shutOffError returns the refusal for a guest that is shut off on its primary host.
 func (a *Assessment) shutOffError() error {
 	if failure := reported.StartFailureOn(a.view.Host(a.primaryHost), a.target.Guest.UUID); failure != nil {
-		return errors.New(failure.Text(a.primaryHost) + ", and " + a.WhyOnlyOnPrimaryHost())
+		return ft.JoinReasons(", and ", StartFailureReason(*failure, a.primaryHost), a.WhyOnlyOnPrimaryHost())
 	}
-	return errors.New(shutOffText(a.primaryHost))
+	return reasons.ShutOffOnLiveHost.With(a.primaryHost)
 }
 
 // hasReplica reports whether a host has a replica of the guest instead of the guest itself. Both instances of a mirrored guest

@@ -102,8 +102,8 @@ func (r swappedRoles) shownIn(v ft.View, f ft.Failover) ft.View {
 	p.Unseen = ""
 	protection := &view.Protection
 	protection.State = ft.ProtectionProtected
-	protection.Reason = ""
-	protection.Unready = ""
+	protection.SetReason(ft.Reason{})
+	protection.SetUnready(ft.Reason{})
 	protection.Required = r.guest.Metadata().ReplicaRequired
 	if protection.Wanted > 0 { // Wanted is zero for a guest that has never had several replicas, and its status lists none
 		protection.Replicas = []ft.ReplicaStatus{{Host: r.replica.Host.Host, Generation: f.TargetGeneration(), InSync: true}}

@@ -1,12 +1,11 @@
 package assess
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ownership"
-	"ftagent/internal/leader"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -30,7 +29,7 @@ func (a *Assessment) isClean(verdict Verdict) bool {
 // isLossless reports whether a failover needs no --force, or needs it for another reason than lost data. A new replica may then
 // overwrite the copy that the guest leaves behind.
 func (a *Assessment) isLossless(verdict Verdict) bool {
-	return verdict.ForceReason == "" || !a.mayLoseData() && a.riskOfLostWrites() == ""
+	return verdict.ForceReason.IsZero() || !a.mayLoseData() && a.riskOfLostWrites().IsZero()
 }
 
 // hasReplicaWithSnapshots reports whether a replica has libvirt snapshots from a time when the guest ran on its images. Once the
@@ -49,45 +48,44 @@ func (a *Assessment) mayLoseData() bool {
 	if stop, _ := a.lastStop(); stop == ft.StopSaved || stop == ft.StopPaused || stop == ft.StopSuspended {
 		return true
 	}
-	if a.TargetIsRequired() && a.riskOfRestart() != "" {
+	if a.TargetIsRequired() && !a.riskOfRestart().IsZero() {
 		return true
 	}
-	return leader.JoinReasons(a.riskOfChangedDisks(), a.riskOfLostWrites(), a.riskOfUnseenGuest()) != ""
+	return !ft.FirstReason(a.riskOfChangedDisks(), a.riskOfLostWrites(), a.riskOfUnseenGuest()).IsZero()
 }
 
 // losslessAdvice advises how to recover a mirrored guest that is down with all of its data, instead of failing it over now. It
-// returns an empty string if there is no such option.
-func (a *Assessment) losslessAdvice() string {
-	const aim = "to lose no data, "
+// returns no reason if there is no such option.
+func (a *Assessment) losslessAdvice() ft.Reason {
 	primaryHost := a.view.Host(a.primaryHost)
 	primaryIsCurrent := a.primaryHost != "" && !a.record.Diskless && !a.isGoneFromPrimaryHost()
 	switch {
 	case !primaryIsCurrent:
 	case !reported.IsReporting(primaryHost) || a.hostIsUnreachable():
-		return fmt.Sprintf(aim+"bring %s back online", a.primaryHost)
+		return reasons.LosslessNeedsHost.With(a.primaryHost)
 	case reported.StartFailureOn(primaryHost, a.record.UUID) != nil:
-		return fmt.Sprintf(aim+"repair %s and start the guest there", a.primaryHost)
+		return reasons.LosslessByRepair.With(a.primaryHost)
 	case a.primary != nil:
-		return fmt.Sprintf(aim+"run the guest on %s", a.primaryHost)
+		return reasons.LosslessByStart.With(a.primaryHost)
 	}
 	for _, replica := range a.record.Ownership.HostsWith(ownership.Current, ownership.MaybePrimary) {
 		if !reported.IsReporting(a.view.Host(replica)) {
-			return fmt.Sprintf(aim+"bring %s back online", replica)
+			return reasons.LosslessNeedsHost.With(replica)
 		}
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // missingWritesText describes which writes an outdated replica is missing. Unlike dataLossText, this text does not change as time
 // passes.
-func (a *Assessment) missingWritesText() string {
+func (a *Assessment) missingWritesText() ft.Reason {
 	host := a.target.Host.Host
 	if a.hasEveryWrite() {
-		return fmt.Sprintf("its replica on %s has every acknowledged write, but has not been compared yet", host)
+		return reasons.LastResortUncompared.With(host)
 	}
 	since := a.missingWritesSince(a.record.CopyOutdatedAt(*a.target))
 	if since.IsZero() {
-		return fmt.Sprintf("its replica on %s is outdated, and is missing writes since an unknown time", host)
+		return reasons.LastResortOfUnknownAge.With(host)
 	}
-	return fmt.Sprintf("the replica on %s is outdated, and is missing all writes since %s at the latest", host, a.formatDate(since))
+	return reasons.LastResortOutdated.With(host, a.formatDate(since))
 }

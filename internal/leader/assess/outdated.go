@@ -2,11 +2,11 @@ package assess
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -34,18 +34,19 @@ func JudgeOutdated(now time.Time, s leader.State, v *ft.View, pair string) (*ft.
 	f.ReplicaGeneration = 0
 	f.Generation = a.nextGeneration()
 	replica := &ft.OutdatedReplica{Host: f.To, Since: a.missingWritesSince(a.record.CopyOutdatedAt(*a.target))}
-	replica.LossDescription = a.dataLossText(replica.Since)
-	replica.LosslessAdvice = a.losslessAdvice()
+	replica.LossDescription = a.dataLossText(replica.Since).String()
+	replica.LosslessAdvice = a.losslessAdvice().String()
 	safety := SafetyBy(a.checkPrimaryStopped(), a.CheckTarget())
+	var tooEarly ft.Reason
 	if safety.Safe() && a.hostIsLost() {
-		safety, replica.ForceReason, _ = a.checkWaitedLongEnough()
+		safety, tooEarly, _ = a.checkWaitedLongEnough()
 	}
 	replica.UnsafeIsTemporary = !safety.Safe() && a.needsOnlyTime()
 	if safety.Safe() {
 		safety = SafetyBy(a.checkMemory())
 	}
-	replica.UnsafeReason = safety.WhyUnsafe()
-	replica.ForceReason = cmp.Or(a.riskOfStandaloneGuest(), replica.ForceReason)
+	replica.UnsafeReason = safety.WhyUnsafe().String()
+	replica.ForceReason = ft.FirstReason(a.riskOfStandaloneGuest(), tooEarly).String()
 	return replica, f
 }
 
@@ -137,32 +138,32 @@ const standaloneSlack = 10 * time.Second
 
 // dataLossText describes the data that would be lost if the guest started from the outdated replica. since is the result of
 // missingWritesSince.
-func (a *Assessment) dataLossText(since time.Time) string {
+func (a *Assessment) dataLossText(since time.Time) ft.Reason {
 	host := a.target.Host.Host
-	text := fmt.Sprintf("the replica on %s is outdated, and is missing writes since an unknown time", host)
+	loss := reasons.WouldLoseUnknownWrites.With(host)
 	if !since.IsZero() {
-		text = fmt.Sprintf("the replica on %s is outdated: it is missing at least all writes since %s, %v ago", host, a.formatDate(since), a.now.Sub(since).Abs().Round(time.Second))
+		loss = reasons.WouldLoseWrites.With(host, a.formatDate(since), a.now.Sub(since).Abs().Round(time.Second))
 	}
 	if a.hasEveryWrite() {
-		text = uncomparedRiskText(host)
+		loss = reasons.MayHoldOlderWrites.With(host)
 	} else if a.target.Metadata().Uncompared {
-		text += ". A few blocks may hold older writes that were never acknowledged"
+		loss = ft.JoinReasons(". ", loss, reasons.AlsoHoldsOlderWrites.With())
 	}
 	if reported.OnSharedStorage(a.target.Guest) {
-		text += ". It opens the guest's disks on shared storage at the paths that they had when it became outdated"
+		loss = ft.JoinReasons(". ", loss, reasons.OpensOldSharedPaths.With())
 	}
 	if a.hostIsLost() && !a.hasEveryWrite() {
-		text += fmt.Sprintf(". If %s comes back online after the failover, its newer disks are kept until you discard them", a.primaryHost)
+		loss = ft.JoinReasons(". ", loss, reasons.NewerDisksAreKept.With(a.primaryHost))
 	}
-	return text
+	return loss
 }
 
-// riskOfStandaloneGuest returns why a guest without a current replica may still run on its lost host, or an empty string. Waiting
+// riskOfStandaloneGuest returns why a guest without a current replica may still run on its lost host, or no reason. Waiting
 // does not remove this risk: no agent or watchdog stops a standalone guest, or a guest that was cut off together with its
 // required replica.
-func (a *Assessment) riskOfStandaloneGuest() string {
+func (a *Assessment) riskOfStandaloneGuest() ft.Reason {
 	if !a.hostIsLost() || a.hostIsFenced() || a.state.Ledger.Controls.Forgot(a.primaryHost) {
-		return ""
+		return ft.Reason{}
 	}
 	return hostSilent.riskText(a.primaryHost)
 }

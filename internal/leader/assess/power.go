@@ -1,11 +1,10 @@
 package assess
 
 import (
-	"fmt"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
@@ -22,16 +21,16 @@ func PrimaryHost(now time.Time, s leader.State, v *ft.View, pair string, action 
 	name := v.Snapshot.Called(pair)
 	isOneGuest := a.pairInView != nil && !a.IsReplicatedPair()
 	if !isOneGuest || !a.pairInView.Mechanism.Has(ft.DiskReplica) && !action.SetsAutostart() {
-		return "", ft.Guest{}, &ft.Fault{Code: ft.FaultInput, Text: name + " is not a mirrored guest", Hint: "use virsh on its host, which ftctl guests shows"}
+		return "", ft.Guest{}, reasons.PowerNeedsMirror.With(name).Fault(ft.FaultInput)
 	}
 	if action == wire.PowerStart && a.record.FailoverInProgress() {
 		// If neither host of an open failover can start the guest, the old host tries first.
-		if f := a.record.Failover; !f.Shared && WhyNeitherCanStart(v, *f) != "" {
+		if f := a.record.Failover; !f.Shared && !WhyNeitherCanStart(v, *f).IsZero() {
 			return f.From, *v.Host(f.From).Guest(f.UUID), nil
 		}
 	}
-	if why, cause := a.whyNotOnPrimaryHost(action == wire.PowerStart); why != "" {
-		return "", ft.Guest{}, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: name + " " + why, Hint: "ftctl status " + text.Shell(name)}
+	if why, cause := a.whyNotOnPrimaryHost(action == wire.PowerStart); !why.IsZero() {
+		return "", ft.Guest{}, refusal(why, cause)
 	}
 	return a.primaryHost, *a.primary.Guest, nil
 }
@@ -58,10 +57,13 @@ func CheckStartMemory(records []ft.FailoverRecord, v *ft.View, host ft.HostID, g
 	if missing == 0 {
 		return nil
 	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, Cause: ft.CauseNoMemory, Text: fmt.Sprintf("cannot start %s: %s is %v of memory short to run it", guest.Called(), host, missing),
-		Hint: "stop or move a guest there, or add --overcommit; a host that runs out of memory kills guests",
-	}
+	return refusal(reasons.StartExceedsMemory.With(guest.Called(), host, missing), ft.CauseNoMemory)
+}
+
+func refusal(why ft.Reason, cause ft.Cause) *ft.Fault {
+	fault := why.Fault(ft.FaultRefused)
+	fault.Cause = cause
+	return fault
 }
 
 // OffAt returns the instance of a mirrored guest that was shut off on purpose and whose host is reporting, and otherwise nil.
@@ -70,7 +72,7 @@ func OffAt(now time.Time, s leader.State, v *ft.View, pair string) *ft.Instance 
 	a := (&Cluster{Now: now, State: s, View: v}).Assess(pair)
 	stop, _ := a.lastStop()
 	// false leaves out the additional checks for a start.
-	if why, _ := a.whyNotOnPrimaryHost(false); why != "" {
+	if why, _ := a.whyNotOnPrimaryHost(false); !why.IsZero() {
 		return nil
 	}
 	if a.PrimaryActive() || !stop.Intentional() || stop.Accidental() {
@@ -79,34 +81,34 @@ func OffAt(now time.Time, s leader.State, v *ft.View, pair string) *ft.Instance 
 	return reported.InstanceOf(*a.primary)
 }
 
-// whyNotOnPrimaryHost returns why the guest cannot be operated on its primary host now, as a phrase that follows the guest's
-// name. It returns an empty string if it can. isStart adds the checks that keep a start from using stale disks or running the
-// guest twice.
-func (a *Assessment) whyNotOnPrimaryHost(isStart bool) (why string, cause ft.Cause) {
+// whyNotOnPrimaryHost returns why the guest cannot be operated on its primary host now, or no reason if it can. isStart adds
+// the checks that keep a start from using stale disks or running the guest twice.
+func (a *Assessment) whyNotOnPrimaryHost(isStart bool) (why ft.Reason, cause ft.Cause) {
+	name := a.view.Snapshot.Called(a.pair)
 	switch hv := a.view.Host(a.primaryHost); {
 	case a.record.FailoverInProgress() && !(isStart && a.isComparingStoppedGuest()):
-		return fmt.Sprintf("has a failover or switchover to %s in progress", a.record.Failover.To), ft.CauseCatchingUp
+		return reasons.PowerDuringFailover.With(name, a.record.Failover.To), ft.CauseCatchingUp
 	case a.pairInView.Conflict != "":
-		return "is in conflict: " + a.pairInView.Conflict, ""
+		return reasons.PowerInConflict.With(name, a.pairInView.Conflict), ""
 	case hv == nil || hv.State == ft.StateDead:
-		return fmt.Sprintf("last ran on %s, which is lost", a.primaryHost), ft.CauseNoPrimaryHost
+		return reasons.LastHostLost.With(name, a.primaryHost), ft.CauseNoPrimaryHost
 	case !reported.IsReporting(hv):
-		return fmt.Sprintf("last ran on %s, which is not reporting its guests", a.primaryHost), ft.CauseUnsettled
+		return reasons.LastHostNotReporting.With(name, a.primaryHost), ft.CauseUnsettled
 	case a.primary == nil && hv.Guest(a.record.UUID) != nil:
-		return fmt.Sprintf("is not known to have its newest data on %s", a.primaryHost), ft.CauseCatchingUp
+		return reasons.NewestDataUncertain.With(name, a.primaryHost), ft.CauseCatchingUp
 	case a.primary == nil:
-		return fmt.Sprintf("is no longer defined on %s", a.primaryHost), ft.CauseNoPrimaryHost
+		return reasons.UndefinedOnLastHost.With(name, a.primaryHost), ft.CauseNoPrimaryHost
 	case !isStart || a.PrimaryActive():
-		return "", ""
+		return ft.Reason{}, ""
 	case a.record.Diskless:
-		return fmt.Sprintf("has a failed disk on %s", a.primaryHost), ft.CauseNoPrimaryHost
+		return reasons.DiskFailedOnLastHost.With(name, a.primaryHost), ft.CauseNoPrimaryHost
 	}
 	if host := reported.ActiveOn(a.view, a.primary.Guest.UUID, func(s reported.Instance) bool {
 		return reported.IsPausedPrimary(s.Guest) && s.StaleIn(a.record.Ownership)
 	}); host != "" {
-		return fmt.Sprintf("is running on %s, although its newest data is on %s", host, a.primaryHost), ""
+		return reasons.RunsOnOlderData.With(name, host, a.primaryHost), ""
 	}
-	return "", ""
+	return ft.Reason{}, ""
 }
 
 // isComparingStoppedGuest reports whether the switchover of a shut-off guest has been comparing its disks for a while. A start on the old

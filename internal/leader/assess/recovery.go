@@ -1,11 +1,10 @@
 package assess
 
 import (
-	"cmp"
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -15,14 +14,14 @@ import (
 // already open (FailoverRecord.FailoverInProgress).
 
 // Recovery describes for the status how a failover would recover a guest that is down. It only rephrases the verdict, and
-// decides nothing.
-func (a *Assessment) Recovery() ft.RecoveryStatus {
+// decides nothing. Both results are for ft.GuestStatus.SetRecovery.
+func (a *Assessment) Recovery() (status ft.RecoveryStatus, detail ft.Reason) {
 	if record := a.record; record.FailoverInProgress() {
-		if why := a.state.Trouble(*record.FailoverRecord); why != "" {
-			return ft.RecoveryStatus{Recovery: ft.RecoveryBlocked, Detail: fmt.Sprintf("it cannot start on %s yet: %s", record.Failover.To, why)}
+		if why := a.state.Trouble(*record.FailoverRecord); !why.IsZero() {
+			return ft.RecoveryStatus{Recovery: ft.RecoveryBlocked}, reasons.CannotStartYet.With(record.Failover.To, why)
 		}
 		waitsFor := a.state.Attempt(*record.FailoverRecord).WaitReason
-		return ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: cmp.Or(waitsFor, "it is being started on "+string(record.Failover.To))}
+		return ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic}, ft.FirstReason(waitsFor, reasons.BeingStarted.With(record.Failover.To))
 	}
 	verdict := a.Verdict()
 	if verdict.Failover.To != "" && reported.StateOf(a.view, verdict.Failover.To) != ft.StateDead {
@@ -31,41 +30,42 @@ func (a *Assessment) Recovery() ft.RecoveryStatus {
 	if old := a.NewestOutdated(); old != nil {
 		from := *a
 		from.target = old
-		return ft.RecoveryStatus{Recovery: ft.RecoveryOutdated, LosslessAdvice: from.losslessAdvice(), Detail: from.missingWritesText()}
+		return ft.RecoveryStatus{Recovery: ft.RecoveryOutdated, LosslessAdvice: from.losslessAdvice().String()}, from.missingWritesText()
 	}
-	return ft.RecoveryStatus{Recovery: ft.RecoveryNone, Detail: verdict.WhyUnsafe()}
+	return ft.RecoveryStatus{Recovery: ft.RecoveryNone}, verdict.WhyUnsafe()
 }
 
 // FailoverRecovery describes for the status the recovery of a guest whose verdict has a failover target.
-func (a *Assessment) FailoverRecovery(verdict Verdict) ft.RecoveryStatus {
+func (a *Assessment) FailoverRecovery(verdict Verdict) (status ft.RecoveryStatus, detail ft.Reason) {
 	mode, wait := a.state.Settings.Failover.Mode, a.remainingWait(verdict)
 	automatic := mode == leader.FailoverAuto && !verdict.Confirm && !a.isClusterPaused()
-	status := ft.RecoveryStatus{Recovery: ft.RecoveryConfirm, Detail: cmp.Or(verdict.WhyUnsafe(), verdict.ForceReason)}
+	status.Recovery = ft.RecoveryConfirm
+	detail = ft.FirstReason(verdict.WhyUnsafe(), verdict.ForceReason)
 	switch {
 	case verdict.NoMemory:
 		status.Recovery = ft.RecoveryBlocked
 	case wait > 0:
 		status.Recovery, status.Until = ft.RecoveryWaits, a.now.Add(wait).Round(time.Second)
-		if automatic && (verdict.ForceReason == "" || verdict.Wait > 0) {
+		if automatic && (verdict.ForceReason.IsZero() || verdict.Wait > 0) {
 			status.Recovery = ft.RecoveryAutomatic
 		}
-	case automatic && verdict.ForceReason == "" && a.awaitsNextReport():
-		status.Recovery, status.Detail = ft.RecoveryAutomatic, "the failover will start when the loss is confirmed"
+	case automatic && verdict.ForceReason.IsZero() && a.awaitsNextReport():
+		status.Recovery, detail = ft.RecoveryAutomatic, reasons.AwaitsConfirmedLoss.With()
 	case !verdict.Safe():
 		status.Recovery = ft.RecoveryBlocked
-	case verdict.ForceReason != "" || mode == leader.FailoverOff: // the failover needs --force
+	case !verdict.ForceReason.IsZero() || mode == leader.FailoverOff: // the failover needs --force
 		status.Recovery = ft.RecoveryForce
-		status.LosslessAdvice = verdict.LosslessAdvice
-		status.Detail = cmp.Or(verdict.ForceReason, "failover.mode is off")
+		status.LosslessAdvice = verdict.LosslessAdvice.String()
+		detail = ft.FirstReason(verdict.ForceReason, reasons.FailoverModeOff.With())
 		status.MayBeOn = verdict.MayBeOn
 	case automatic:
 		status.Recovery = ft.RecoveryAutomatic
-	case verdict.CheckAdvice != "":
-		status.Recovery, status.Detail = ft.RecoveryCheck, verdict.CheckAdvice
+	case !verdict.CheckAdvice.IsZero():
+		status.Recovery, detail = ft.RecoveryCheck, verdict.CheckAdvice
 	case mode == leader.FailoverAuto:
-		status.Detail = "the leader does not start guests while the cluster is paused"
+		detail = reasons.NoStartsWhilePaused.With()
 	}
-	return status
+	return status, detail
 }
 
 // isClusterPaused reports whether an operator's pause of the cluster is in effect.

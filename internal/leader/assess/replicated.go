@@ -1,11 +1,11 @@
 package assess
 
 import (
-	"errors"
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -54,7 +54,7 @@ func (a *Assessment) judgeReplicated() (verdict Verdict) {
 	fromView := v.Host(from)
 	verdict.Alive = p.Primary != nil && fromView != nil && fromView.State == ft.StateAlive
 	if len(p.Secondaries) == 0 {
-		verdict.Safety = SafetyBy(errors.New("it has no secondary that is known to be running"))
+		verdict.Safety = SafetyBy(reasons.NoRunningSecondary.With())
 		return verdict
 	}
 	verdict.Failover = ft.Failover{
@@ -63,7 +63,7 @@ func (a *Assessment) judgeReplicated() (verdict Verdict) {
 	}
 	verdict.Safety = SafetyBy(CheckStandby(s, v, p, *record.FailoverRecord), checkNotServing(a.now, s, p, fromView))
 	verdict.ForceReason = EarlierPromotionFailure(*record.FailoverRecord)
-	if verdict.ForceReason == "" {
+	if verdict.ForceReason.IsZero() {
 		known := certaintyOf(s, from, fromView)
 		verdict.ForceReason, verdict.MayBeOn = known.riskText(from), known == hostSilent
 	}
@@ -75,25 +75,25 @@ func CheckStandby(s leader.State, v *ft.View, p *ft.Pair, record ft.FailoverReco
 	to := v.Host(p.FirstSecondary().Host)
 	switch {
 	case !v.Majority:
-		return errors.New("the leader has no majority")
+		return reasons.LeaderWithoutMajority.With()
 	case record.FailoverInProgress():
-		return fmt.Errorf("its failover to %s is under way", record.Failover.To)
+		return reasons.FailoverUnderWay.With(record.Failover.To)
 	case p.Conflict != "":
-		return errors.New("ftagent takes no action on it: " + p.Conflict)
+		return reasons.ConflictBlocksAction.With(p.Conflict)
 	case to == nil || !reported.IsReporting(to):
-		return fmt.Errorf("%s, the host of its secondary, is not responding", p.FirstSecondary().Host)
+		return reasons.TargetHostSilent.With(p.FirstSecondary().Host, "secondary")
 	case reported.SecondaryMoveInProgress(s.Ledger.Run, p.Name) != nil:
-		return errors.New("its secondary is being moved; wait until the move has finished")
+		return reasons.SecondaryBeingMoved.With()
 	case reported.PrimaryMoveInProgress(s.Ledger.Run, p.Name) != nil:
-		return errors.New("its primary is being moved; wait until it is known where it runs")
+		return reasons.PrimaryBeingMoved.With()
 	}
 	switch g := to.Guest(p.FirstSecondary().UUID); {
 	case g == nil || g.State != ft.GuestRunning:
-		return fmt.Errorf("its secondary is paused on %s; resume it first", p.FirstSecondary().Host)
+		return reasons.SecondaryNeedsResume.With(p.FirstSecondary().Host)
 	case g.PromotionError != "":
-		return errors.New(g.PromotionError)
+		return reasons.PromotionProgramBroken.With(g.PromotionError, to.Host)
 	case g.Promotion == "":
-		return fmt.Errorf("%s has no promotion program for it; see \"Provide a promotion program\" in man 7 ftagent", p.FirstSecondary().Host)
+		return reasons.PromotionProgramNeeded.With(p.FirstSecondary().Host)
 	}
 	return nil
 }
@@ -105,30 +105,30 @@ func checkNotServing(now time.Time, s leader.State, p *ft.Pair, primaryHost *ft.
 	case primaryHost == nil || primaryHost.State == ft.StateDead:
 		return nil
 	case primaryHost.State == ft.StateSuspect:
-		return fmt.Errorf("%s is not responding, but has not been declared dead yet", primaryHost.Host)
+		return reasons.HostNotDeadYet.With(primaryHost.Host)
 	case p.Primary != nil:
-		return fmt.Errorf("its primary is running on %s", primaryHost.Host)
+		return reasons.PrimaryRuns.With(phrase.Primary(p.Mechanism), primaryHost.Host)
 	case !reported.IsReporting(primaryHost):
-		return fmt.Errorf("%s is alive, but is not reporting its guests", primaryHost.Host)
+		return reasons.GuestsNotReported.With(primaryHost.Host)
 	}
 	if since, ok := s.GoneSince[p.Name]; !ok || now.Sub(since) < goneConfirmDelay {
-		return fmt.Errorf("its primary has just disappeared from %s; try again in a few seconds", primaryHost.Host)
+		return reasons.JustDisappeared.With(phrase.Primary(p.Mechanism), primaryHost.Host)
 	}
 	return nil
 }
 
-// EarlierPromotionFailure returns the reason if a promotion has already failed since the primary last served, and otherwise an empty
-// string. A failed promotion is not repeated automatically, because running the promotion program twice may do harm.
-func EarlierPromotionFailure(record ft.FailoverRecord) string {
+// EarlierPromotionFailure returns the reason if a promotion has already failed since the primary last served, and otherwise no
+// reason. A failed promotion is not repeated automatically, because running the promotion program twice may do harm.
+func EarlierPromotionFailure(record ft.FailoverRecord) ft.Reason {
 	f := record.Failover
 	if f == nil || f.Phase != ft.FailoverFailed {
-		return ""
+		return ft.Reason{}
 	}
 	// Any further change to the count means that the primary has served since.
 	if !record.Replicated || record.Revision != f.RecordRevision+countedByFailover {
-		return ""
+		return ft.Reason{}
 	}
-	return fmt.Sprintf("its promotion on %s has failed: %s", f.To, f.Detail)
+	return reasons.EarlierPromotionFailed.With(f.To, f.Detail)
 }
 
 // countedByFailover is how much one failover adds to FailoverRecord.Revision: one at the start, one at the end.

@@ -1,10 +1,10 @@
 package assess
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -48,18 +48,18 @@ func (a *Assessment) judgeRequired(verdict Verdict) Verdict {
 	}
 	if a.requiresWatchdog() {
 		verdict.CheckAdvice = a.powerCheckAdvice()
-		verdict.Confirm = verdict.CheckAdvice != ""
+		verdict.Confirm = !verdict.CheckAdvice.IsZero()
 	}
-	verdict.ForceReason = leader.JoinReasons(verdict.ForceReason, verdict.Changes, a.riskOfRestart())
-	if verdict.Changes != "" { // An operator who uses --force sees only this text, and must not take it for the whole loss.
-		verdict.Changes = leader.JoinReasons(verdict.Changes, a.riskOfRestart())
+	verdict.ForceReason = ft.JoinReasons("; ", verdict.ForceReason, verdict.Changes, a.riskOfRestart())
+	if !verdict.Changes.IsZero() { // An operator who uses --force sees only this text, and must not take it for the whole loss.
+		verdict.Changes = ft.JoinReasons("; ", verdict.Changes, a.riskOfRestart())
 	}
-	verdict.MayBeOn = verdict.ForceReason == "" && a.sharedDiskCertainty() == hostSilent
-	verdict.ForceReason = leader.JoinReasons(verdict.ForceReason, a.riskOfSharedDisks(), a.riskOfStoppedAgent())
+	verdict.MayBeOn = verdict.ForceReason.IsZero() && a.sharedDiskCertainty() == hostSilent
+	verdict.ForceReason = ft.JoinReasons("; ", verdict.ForceReason, a.riskOfSharedDisks(), a.riskOfStoppedAgent())
 	fenceHelps := verdict.Confirm || a.sharedDiskCertainty() != certainlyOff
 	if wait := a.state.FencingWait(a.now, a.primaryHost); wait > 0 && fenceHelps {
 		verdict.Wait = wait
-		verdict.ForceReason = beingSwitchedOffText(a.primaryHost)
+		verdict.ForceReason = reasons.BeingSwitchedOff.With(a.primaryHost)
 		verdict.MayBeOn = false
 	}
 	return verdict
@@ -86,15 +86,15 @@ func (a *Assessment) checkMissedLongEnough() error {
 	case a.hostIsFenced():
 		return nil
 	case a.primaryHost == "":
-		return errHostUnknown
+		return reasons.PrimaryHostUnknown.With()
 	case mustBeDead && !isDead:
-		return fmt.Errorf("%s is not responding, but has not been declared dead yet", a.primaryHost)
+		return reasons.HostNotDeadYet.With(a.primaryHost)
 	case stopped && a.hostSilence() < bootGrace: // after a power cut of all hosts, some boot later than others
-		return fmt.Errorf("its replica on %s has stopped, and %s may be booting. It has failover.promote_after (%v) to return", target.Host.Host, a.primaryHost, bootGrace)
+		return reasons.HostMayBeBooting.With(target.Host.Host, a.primaryHost, bootGrace)
 	case !stopped && target.DisconnectedFor() < minSilence:
-		return fmt.Errorf("its replica on %s was in contact with it less than %v ago", target.Host.Host, minSilence)
+		return reasons.RecentHeartbeat.With(target.Host.Host, minSilence)
 	case a.now.Sub(a.lastReport()) < minSilence:
-		return fmt.Errorf("%s last reported less than %v ago", a.primaryHost, minSilence)
+		return reasons.RecentReport.With(a.primaryHost, minSilence)
 	}
 	return nil
 }
@@ -103,16 +103,15 @@ func (a *Assessment) checkMissedLongEnough() error {
 // kernel answers, the guest may only be slow, and a failover would reboot it needlessly. The check is skipped if the host is
 // fenced or the guest is stranded.
 func (a *Assessment) checkKernelSilent() error {
-	const answers = "the kernel of %[1]s still responds to %[2]s, so the guest may only be slow. Repair %[1]s, or switch it off (ftctl fence %[1]s)"
 	switch target := a.target; {
 	case a.hostIsFenced(), a.isStranded():
 		return nil
 	case a.kernelAnswers():
-		return fmt.Errorf(answers, a.primaryHost, "the leader")
+		return reasons.KernelResponds.With(a.primaryHost, "the leader")
 	case !a.KernelSilent():
-		return fmt.Errorf("the leader has not yet determined whether the kernel of %s responds", a.primaryHost)
+		return reasons.KernelNotProbedYet.With(a.primaryHost)
 	case target.Guest.State.Active() && !target.Guest.Health.PeerSilent:
-		return fmt.Errorf(answers, a.primaryHost, target.Host.Host)
+		return reasons.KernelResponds.With(a.primaryHost, target.Host.Host)
 	}
 	return nil
 }

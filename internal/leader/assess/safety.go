@@ -1,6 +1,11 @@
 package assess
 
-import "cmp"
+import (
+	"cmp"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
+)
 
 // Safety is the result of the failover checks that nobody can override. Without these checks, two instances of a guest could
 // serve at once, or the only remaining instance could be incomplete. The zero value is unsafe, so a verdict that was never
@@ -22,11 +27,11 @@ func (s Safety) and(check error) Safety {
 // Safe reports whether the checks were made, and all have passed.
 func (s Safety) Safe() bool { return s.checked && s.firstErr == nil }
 
-// WhyUnsafe returns the reason for an operator. The reason is empty only if the failover is safe; clients of the API
+// WhyUnsafe returns the reason for an operator. The reason is zero only if the failover is safe; clients of the API
 // rely on this.
-func (s Safety) WhyUnsafe() string {
+func (s Safety) WhyUnsafe() ft.Reason {
 	if s.Safe() {
-		return ""
+		return ft.Reason{}
 	}
-	return cmp.Or(reasonOf(s.firstErr), "it is not known to be safe")
+	return ft.FirstReason(reasonOf(s.firstErr), reasons.NotKnownToBeSafe.With())
 }

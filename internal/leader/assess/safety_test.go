@@ -15,9 +15,9 @@ func TestOnlyPassedChecksMakeAFailoverSafe(t *testing.T) {
 		{"none was made", Safety{}, false},
 		{"only a further one was made", Safety{}.and(nil), false},
 		{"one has failed without a word", SafetyBy(nil, errors.New("")).and(nil), false},
-		{"a further one has failed", SafetyBy(nil).and(errHostUnknown), false},
+		{"a further one has failed", SafetyBy(nil).and(errors.New("the host is alive")), false},
 	} {
-		if got, why := tt.safety.Safe(), tt.safety.WhyUnsafe(); got != tt.want || (why == "") != tt.want {
+		if got, why := tt.safety.Safe(), tt.safety.WhyUnsafe(); got != tt.want || why.IsZero() != tt.want {
 			t.Errorf("%s: got %v and %q, want %v", tt.name, got, why, tt.want)
 		}
 	}

@@ -8,10 +8,10 @@ import (
 // Disks on shared storage are not mirrored: after a failover, the new host (the target) opens the same images as the old one.
 // This file determines whether a host may still have them open, so that two processes never write to them at once.
 
-// riskOfSharedDisks returns why a guest with disks on shared storage must not be started elsewhere yet, or an empty string. Two
+// riskOfSharedDisks returns why a guest with disks on shared storage must not be started elsewhere yet, or no reason. Two
 // processes that write to the same disks would corrupt them, so a timeout is not enough: the host must be known to be off. A
 // watchdog does not ensure that, because it does not reset a host that has paused its guests.
-func (a *Assessment) riskOfSharedDisks() string {
+func (a *Assessment) riskOfSharedDisks() ft.Reason {
 	return a.sharedDiskCertainty().riskText(a.primaryHost)
 }
 

@@ -1,9 +1,10 @@
 package assess
 
 import (
-	"fmt"
 	"time"
 
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 )
 
@@ -49,10 +50,10 @@ func (a *Assessment) withHostReturnWait(verdict Verdict) Verdict {
 	if wait == 0 {
 		return verdict
 	}
-	if verdict.ForceReason == "" {
+	if verdict.ForceReason.IsZero() {
 		verdict.Wait = wait
 	}
-	verdict.ForceReason = leader.JoinReasons(verdict.ForceReason, fmt.Sprintf("%s has shut down, and may be rebooting", a.primaryHost))
+	verdict.ForceReason = ft.JoinReasons("; ", verdict.ForceReason, reasons.MayBeRebooting.With(a.primaryHost))
 	return verdict
 }
 

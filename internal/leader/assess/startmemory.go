@@ -1,10 +1,10 @@
 package assess
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/leader/reported"
 )
@@ -126,7 +126,7 @@ func (c *Cluster) startMemory() *StartMemory {
 // checkMemory returns an error if the target's host does not have the memory to start the guest.
 func (a *Assessment) checkMemory() error {
 	if missing := a.memory.missing(*a.target, false); missing > 0 {
-		return fmt.Errorf("%s is %v of memory short to start it; stop or move a guest there", a.target.Host.Host, missing)
+		return reasons.NoMemoryToStart.With(a.target.Host.Host, missing)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func CheckSwitchoverMemory(records []ft.FailoverRecord, v *ft.View, f ft.Failove
 	}
 	memory := newStartMemory(v, records)
 	if missing := memory.missing(reported.Instance{Host: to, Guest: to.Guest(f.UUID)}, f.Switch); missing > 0 {
-		return fmt.Errorf("%s is %v of memory short to run it", f.To, missing)
+		return reasons.NoMemoryToRun.With(f.To, missing)
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func (a *Assessment) isAboutToFailOver(verdict Verdict) bool {
 	if a.target == nil || !a.state.Automatic(a.now) {
 		return false
 	}
-	needsForce := verdict.ForceReason != "" && verdict.Wait <= 0
+	needsForce := !verdict.ForceReason.IsZero() && verdict.Wait <= 0
 	if needsForce || verdict.Confirm || a.kernelAnswers() {
 		return false
 	}

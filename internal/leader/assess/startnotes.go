@@ -1,10 +1,10 @@
 package assess
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 )
 
 // Before a mirrored guest is started or resized, its host stores a note in the ledger (see ft.StartNote). This file has what the
@@ -16,16 +16,15 @@ import (
 const StartNoteAge = 4 * time.Minute
 
 // riskOfOpenStart returns a warning if the guest may have written without the failover target, in a start or a resize.
-func (a *Assessment) riskOfOpenStart() string {
+func (a *Assessment) riskOfOpenStart() ft.Reason {
 	note := a.record.StartNote
 	if !note.IsOpen() {
-		return ""
+		return ft.Reason{}
 	}
-	what := "the guest was being started"
 	if note.Resize {
-		what = "a disk was being resized"
+		return reasons.LostDuringResize.With(a.primaryHost, a.target.Host.Host)
 	}
-	return fmt.Sprintf("%s on %s, and the replica on %s may be missing the guest's writes since then", what, a.primaryHost, a.target.Host.Host)
+	return reasons.LostDuringStart.With(a.primaryHost, a.target.Host.Host)
 }
 
 // isLostAfterStart reports whether the guest's host became unreachable just after a start, which is then the last that

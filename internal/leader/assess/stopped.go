@@ -1,10 +1,10 @@
 package assess
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -66,14 +66,14 @@ func (a *Assessment) hasStoppedUnreported() bool {
 
 // riskOfWaivedConsent returns a warning if a guest has stopped without a report from its agent. The agent may have been dead, and
 // an operator may have started the guest again without it. Only the guest's host knows, and it reports that when it returns.
-func (a *Assessment) riskOfWaivedConsent() string {
-	if a.intendedStopText() == "" || !a.hasStoppedUnreported() {
-		return ""
+func (a *Assessment) riskOfWaivedConsent() ft.Reason {
+	if a.intendedStopText().IsZero() || !a.hasStoppedUnreported() {
+		return ft.Reason{}
 	}
-	if a.target.Metadata().Copied() == 0 || a.riskOfRestart() != "" {
-		return ""
+	if a.target.Metadata().Copied() == 0 || !a.riskOfRestart().IsZero() {
+		return ft.Reason{}
 	}
-	return fmt.Sprintf("if it was started again with ftagent allow-start, the replica on %s is missing its writes since then", a.target.Host.Host)
+	return reasons.MayHaveBeenStartedAgain.With(a.target.Host.Host)
 }
 
 // lostDuringRollback reports whether the guest's host was lost while a rollback to a restore point was stopping the guest. The
@@ -87,24 +87,24 @@ func (a *Assessment) lostDuringRollback(domain reported.Instance, lastKnown ft.L
 	return rollingBack && a.hostIsUnreachable()
 }
 
-// intendedStopText describes what a failover would do to a guest that was stopped on purpose, and returns an empty string for any other
+// intendedStopText describes what a failover would do to a guest that was stopped on purpose, and returns no reason for any other
 // guest. Only an operator may fail over such a guest.
-func (a *Assessment) intendedStopText() string {
+func (a *Assessment) intendedStopText() ft.Reason {
 	stop, since := a.lastStop()
 	if !stop.Intentional() || a.isGoneFromPrimaryHost() {
-		return ""
+		return ft.Reason{}
 	}
-	text := fmt.Sprintf("the guest was %s on %s", stop, a.primaryHost)
+	stopped := reasons.StoppedBeforeFailover.With(stop, a.primaryHost)
 	if !since.IsZero() {
-		text += " at " + a.formatDate(since)
+		stopped = reasons.StoppedBeforeFailoverAt.With(stop, a.primaryHost, a.formatDate(since))
 	}
 	switch {
 	case !a.targetIsDiskReplica():
-		return text + ", and a failover would set it running again"
+		return reasons.FailoverWouldResume.With(stopped)
 	case stop == ft.StopShutOff, stop == ft.StopDestroyed, stop.Accidental():
-		return text + ", and a failover would start it"
+		return reasons.FailoverWouldStart.With(stopped)
 	}
-	return text + ", and a failover would boot it without its memory contents"
+	return reasons.FailoverWouldLoseMemory.With(stopped)
 }
 
 // formatDate formats a time of the ledger in the leader's time zone.

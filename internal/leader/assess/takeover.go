@@ -48,7 +48,7 @@ func (a *Assessment) hasRefused(host ft.HostID) bool {
 func (a *Assessment) targetRank(s reported.Instance) []int {
 	host := s.Host.Host
 	missingDisks := reported.DiskChanges(a.record.LastKnown.Disks, a.primary, a.instances).For(*s.Metadata()).Added
-	takesGuests := reported.WhyClosed(reported.HostByName(a.view, host), host) == ""
+	takesGuests := reported.WhyClosed(reported.HostByName(a.view, host), host).IsZero()
 	isFirstReplica := a.pairInView != nil && len(a.pairInView.Secondaries) > 0 && a.pairInView.FirstSecondary().Host == host
 	return []int{
 		leader.OneIf(reported.HasReported(s.Host)),

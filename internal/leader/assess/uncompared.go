@@ -1,10 +1,6 @@
 package assess
 
-import (
-	"fmt"
-
-	"ftagent/internal/ft"
-)
+import "ftagent/internal/ft"
 
 // A replica that was resynced quickly after a failover receives every new write, but may still hold a few old blocks that the
 // guest never acknowledged. It is "uncompared", and counts as outdated, until the guest's host has compared it with the guest's
@@ -17,10 +13,5 @@ func (a *Assessment) hasEveryWrite() bool {
 	if !s.Metadata().Uncompared || s.State(a.record) != ft.ReplicaInSync || s.Metadata().Peer.Host != a.primaryHost {
 		return false
 	}
-	return a.riskOfRestart() == "" && a.riskOfChangedDisks() == ""
-}
-
-// uncomparedRiskText describes the risk of starting from a replica that has every write but has not been compared yet.
-func uncomparedRiskText(host ft.HostID) string {
-	return fmt.Sprintf("the replica on %s has every acknowledged write, but has not been compared yet, so a few blocks may hold older, unacknowledged writes", host)
+	return a.riskOfRestart().IsZero() && a.riskOfChangedDisks().IsZero()
 }

@@ -38,7 +38,7 @@ func (a *Assessment) isStranded() bool {
 	if hv == nil || hv.State != ft.StateAlive || !a.isAnnouncedStranded(hv) {
 		return false
 	}
-	if a.view.StepDownReason != "" { // the fault is probably at the leader
+	if !a.view.StepDownReason.IsZero() { // the fault is probably at the leader
 		return false
 	}
 	minSilence := target.EarlyProbePeriod() - time.Second // up to this time the replica's host still reports at short intervals

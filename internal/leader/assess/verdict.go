@@ -1,11 +1,10 @@
 package assess
 
 import (
-	"errors"
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -15,7 +14,7 @@ import (
 // the secondary that would take over. The ledger is the cluster state that Raft replicates, and membership is the gossip
 // protocol that sees each host as alive, suspect or dead.
 
-// Verdict says whether a pair can be failed over now. Its strings are sentences for an operator.
+// Verdict says whether a pair can be failed over now.
 //
 // A failover must pass three kinds of rules. The checks in failoverchecks.go set Safety, and nobody can override them. The
 // risks in failoverrisks.go set ForceReason, and an operator can accept them with --force. Confirm and StaysOnHost only keep the leader
@@ -29,26 +28,26 @@ type Verdict struct {
 	BecomesSafe bool
 	// NoMemory is true if the failover is refused only because the target does not have the memory to start the guest.
 	NoMemory bool
-	// ForceReason is the reason why the failover needs --force. It is empty if --force is not needed.
-	ForceReason string
+	// ForceReason is the reason why the failover needs --force. It is zero if --force is not needed.
+	ForceReason ft.Reason
 	// MayBeOn is true if the only reason for ForceReason is that the primary's host is not known to be powered off.
 	MayBeOn bool
 	// Wait is the time until ForceReason stops applying. It is zero if waiting does not help.
 	Wait time.Duration
 	// CheckAdvice tells the operator what to check before confirming, because the primary is probably but not certainly down. It is
-	// empty if the primary is certainly down.
-	CheckAdvice string
+	// zero if the primary is certainly down.
+	CheckAdvice ft.Reason
 	// Confirm is true if an operator must confirm the failover even in automatic mode, because a mirrored guest would be in
 	// split brain if it still ran on its host or as a recovery instance on an archive.
 	Confirm bool
 	// StaysOnHost is true if a mirrored guest is down on a live host, and is failed over only at an operator's request.
 	StaysOnHost bool
-	// Changes describes what the failover would change or lose, so that the operator can be told beforehand. It is empty if
+	// Changes describes what the failover would change or lose, so that the operator can be told beforehand. It is zero if
 	// nothing changes.
-	Changes string
-	// LosslessAdvice advises how to recover the guest with all of its data. It is empty if the failover loses no data, or if there is
+	Changes ft.Reason
+	// LosslessAdvice advises how to recover the guest with all of its data. It is zero if the failover loses no data, or if there is
 	// no alternative.
-	LosslessAdvice string
+	LosslessAdvice ft.Reason
 
 	// Alive is true if the primary is serving, as far as the leader knows. No failover is offered then.
 	Alive bool
@@ -80,7 +79,7 @@ func JudgeTo(now time.Time, s leader.State, v *ft.View, pair string, to ft.HostI
 	if to != "" && a.target != nil && a.target.Host.Host != to {
 		a = a.WithTargetOn(to)
 		if a == nil {
-			return Verdict{Safety: SafetyBy(fmt.Errorf("it has no current replica on %s", to))}
+			return Verdict{Safety: SafetyBy(reasons.NoCurrentReplicaOnHost.With(to))}
 		}
 	}
 	verdict := a.Verdict()
@@ -117,11 +116,11 @@ func (a *Assessment) Verdict() (verdict Verdict) {
 	}
 	verdict.Alive = a.activeOnLiveHost()
 	if a.target == nil {
-		verdict.Failover.From, verdict.Safety = a.primaryHost, SafetyBy(errors.New(a.WhyNoTarget()))
+		verdict.Failover.From, verdict.Safety = a.primaryHost, SafetyBy(a.WhyNoTarget())
 		return verdict
 	}
 	verdict.Failover = a.ProposedFailover()
-	verdict.Changes = leader.JoinReasons(a.intendedStopText(), a.riskOfWaivedConsent(), a.riskOfChangedDisks())
+	verdict.Changes = ft.JoinReasons("; ", a.intendedStopText(), a.riskOfWaivedConsent(), a.riskOfChangedDisks())
 	switch {
 	case a.TargetIsRequired() && a.hostIsUnreachable():
 		verdict = a.judgeRequired(verdict)
@@ -135,12 +134,12 @@ func (a *Assessment) Verdict() (verdict Verdict) {
 	verdict.Failover.Clean = a.isClean(verdict)
 	verdict.Failover.Lossless = a.isLossless(verdict)
 	verdict = a.withMemoryChecked(verdict)
-	mayLoseData := a.mayLoseData() || a.riskOfWaivedConsent() != ""
-	if verdict.ForceReason != "" && mayLoseData {
+	mayLoseData := a.mayLoseData() || !a.riskOfWaivedConsent().IsZero()
+	if !verdict.ForceReason.IsZero() && mayLoseData {
 		verdict.LosslessAdvice = a.losslessAdvice()
 	}
-	if restoredElsewhere := WhyNoAutomaticStart(&a.state.Ledger, verdict.Failover.UUID); restoredElsewhere != "" && !verdict.Alive {
-		verdict.Confirm, verdict.CheckAdvice = true, leader.JoinReasons(restoredElsewhere, verdict.CheckAdvice)
+	if restoredElsewhere := WhyNoAutomaticStart(&a.state.Ledger, verdict.Failover.UUID); !restoredElsewhere.IsZero() && !verdict.Alive {
+		verdict.Confirm, verdict.CheckAdvice = true, ft.JoinReasons("; ", restoredElsewhere, verdict.CheckAdvice)
 	}
 	return verdict
 }
@@ -157,14 +156,14 @@ func (a *Assessment) judgeStopped(verdict Verdict) Verdict {
 	verdict.Safety = SafetyBy(a.CheckTarget(), a.checkPrimaryStopped())
 	verdict.StaysOnHost, verdict.Deleted = a.staysOnHostAfterCrash(), a.isGoneFromPrimaryHost()
 	if verdict.Deleted {
-		verdict.ForceReason = "it " + a.deletedText()
-		verdict.CheckAdvice = a.view.Snapshot.Called(a.pair) + " " + a.deletedText()
+		verdict.ForceReason = a.deletionReason("it")
+		verdict.CheckAdvice = a.deletionReason(a.view.Snapshot.Called(a.pair))
 	}
 	if !a.primaryIsBound() {
 		verdict = a.judgeUnbound(verdict)
 	}
-	verdict.ForceReason = leader.JoinReasons(verdict.Changes, verdict.ForceReason, a.riskOfUnseenGuest())
-	verdict.MayBeOn = verdict.MayBeOn && leader.JoinReasons(verdict.Changes, a.riskOfUnseenGuest()) == ""
+	verdict.ForceReason = ft.JoinReasons("; ", verdict.Changes, verdict.ForceReason, a.riskOfUnseenGuest())
+	verdict.MayBeOn = verdict.MayBeOn && verdict.Changes.IsZero() && a.riskOfUnseenGuest().IsZero()
 	return verdict
 }
 
@@ -176,17 +175,17 @@ func (a *Assessment) judgeUnbound(verdict Verdict) Verdict {
 			verdict.Safety, verdict.ForceReason, verdict.Wait = a.checkWaitedLongEnough()
 		}
 		verdict.CheckAdvice = a.powerCheckAdvice()
-		verdict.Confirm = verdict.CheckAdvice != "" && a.targetIsDiskReplica()
+		verdict.Confirm = !verdict.CheckAdvice.IsZero() && a.targetIsDiskReplica()
 	}
-	if verdict.ForceReason != "" {
+	if !verdict.ForceReason.IsZero() {
 		return verdict
 	}
 	if wait := a.state.FencingWait(a.now, a.primaryHost); wait > 0 && verdict.Safe() {
-		verdict.Wait, verdict.ForceReason = wait, beingSwitchedOffText(a.primaryHost)
+		verdict.Wait, verdict.ForceReason = wait, reasons.BeingSwitchedOff.With(a.primaryHost)
 		return verdict
 	}
-	verdict.ForceReason = leader.JoinReasons(a.riskOfLostWrites(), a.riskOfSharedDisks())
-	verdict.MayBeOn = a.riskOfLostWrites() == "" && a.sharedDiskCertainty() == hostSilent
+	verdict.ForceReason = ft.JoinReasons("; ", a.riskOfLostWrites(), a.riskOfSharedDisks())
+	verdict.MayBeOn = a.riskOfLostWrites().IsZero() && a.sharedDiskCertainty() == hostSilent
 	return verdict
 }
 

@@ -1,11 +1,10 @@
 package assess
 
 import (
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -32,7 +31,7 @@ func (a *Assessment) startWasWithdrawn() bool {
 func (a *Assessment) judgeWithdrawn(verdict Verdict) Verdict {
 	verdict.Alive = false
 	verdict.StartFailure = a.primary.Guest.StartFailure
-	verdict.ForceReason = leader.JoinReasons(verdict.Changes, a.riskOfRestart())
+	verdict.ForceReason = ft.JoinReasons("; ", verdict.Changes, a.riskOfRestart())
 	verdict.StaysOnHost = !a.target.IsReady() || a.now.Sub(a.record.LastKnown.Since).Abs() < changeReportDelay
 	verdict.Safety = SafetyBy(a.checkCluster(), a.checkWithdrawn())
 	return verdict
@@ -43,11 +42,11 @@ func (a *Assessment) judgeWithdrawn(verdict Verdict) Verdict {
 func (a *Assessment) checkWithdrawn() error {
 	switch {
 	case a.PrimaryActive():
-		return fmt.Errorf("%s is trying to start it again", a.primaryHost)
+		return reasons.StartBeingRetried.With(a.primaryHost)
 	case !a.WithdrawalCommitted():
-		return fmt.Errorf("the cluster state has not recorded yet that %s cannot start it", a.primaryHost)
+		return reasons.StartFailureNotRecorded.With(a.primaryHost)
 	case a.CheckTarget() != nil:
-		return fmt.Errorf("its replica on %s has not yet detected that the guest has stopped", a.target.Host.Host)
+		return reasons.StopNotDetectedYet.With(a.target.Host.Host)
 	}
 	return nil
 }
@@ -78,27 +77,32 @@ func UnwatchedAfter(lastKnown ft.LastKnownGuest, guest reported.Instance) bool {
 	return failure.OwnWrites != ft.OwnWritesNone
 }
 
-// WhyNeitherCanStart returns both reasons if neither the source nor the target of a failover can start the guest, and otherwise an
-// empty string. Such a failover stays open, because failing it would outdate the target, which may have the only remaining
-// images.
-func WhyNeitherCanStart(v *ft.View, f ft.Failover) string {
-	source, target := reported.StartFailureOn(v.Host(f.From), f.UUID), reported.StartFailureOn(v.Host(f.To), f.UUID)
-	if source == nil || target == nil {
-		return ""
-	}
-	return source.Text(f.From) + ", and " + target.Text(f.To)
+// StartFailureReason says that a host cannot start the guest, with libvirt's error.
+func StartFailureReason(failure ft.StartFailure, host ft.HostID) ft.Reason {
+	return reasons.HostCannotStart.With(failure.Text(host))
 }
 
-// WhyOnlyOnPrimaryHost returns why no replica can take over a mirrored guest that its host cannot start. It returns an empty
-// string if a replica can.
-func (a *Assessment) WhyOnlyOnPrimaryHost() string {
+// WhyNeitherCanStart returns both reasons if neither the source nor the target of a failover can start the guest, and otherwise no
+// reason. Such a failover stays open, because failing it would outdate the target, which may have the only remaining
+// images.
+func WhyNeitherCanStart(v *ft.View, f ft.Failover) ft.Reason {
+	source, target := reported.StartFailureOn(v.Host(f.From), f.UUID), reported.StartFailureOn(v.Host(f.To), f.UUID)
+	if source == nil || target == nil {
+		return ft.Reason{}
+	}
+	return ft.JoinReasons(", and ", StartFailureReason(*source, f.From), StartFailureReason(*target, f.To))
+}
+
+// WhyOnlyOnPrimaryHost returns why no replica can take over a mirrored guest that its host cannot start. It returns no
+// reason if a replica can.
+func (a *Assessment) WhyOnlyOnPrimaryHost() ft.Reason {
 	switch {
 	case a.target == nil:
-		return "it has no current replica"
+		return reasons.NoCurrentReplica.With()
 	case reported.OnSharedStorage(a.target.Guest):
-		return "a guest with shared disks cannot be failed over while its host is powered on"
+		return reasons.SharedDisksOnLiveHost.With()
 	case !a.startWasWithdrawn():
-		return "its replica cannot take over from a host that is alive"
+		return reasons.NoTakeoverFromLiveHost.With()
 	case a.checkCluster() != nil:
 		return reasonOf(a.checkCluster())
 	case a.checkMemory() != nil:

@@ -134,7 +134,7 @@ func TestBrakeIsLifted(t *testing.T) {
 				if tt.held == "" { // the next loss sets the brake again
 					w.lose("host-c", "host-d")
 					w.want()
-					if b := w.state.Brake; b == nil || !strings.HasSuffix(b.Text, "hosts lost in 1s (rack fd2)") {
+					if b := w.state.Brake; b == nil || !strings.HasSuffix(b.Text.String(), "hosts lost in 1s (rack fd2)") {
 						t.Errorf("after another loss: %+v", b)
 					}
 				}

@@ -170,7 +170,7 @@ func TestPause(t *testing.T) {
 	w.now = until
 	w.want("resume", "intent 2")
 	w.want("order p-1#3.1/2.1")
-	if w.ledger.Controls.Pause != nil || w.state.HoldReason != "" {
+	if w.ledger.Controls.Pause != nil || !w.state.HoldReason.IsZero() {
 		t.Errorf("pause %v, held %q", w.ledger.Controls.Pause, w.state.HoldReason)
 	}
 }

@@ -57,7 +57,7 @@ func TestChangesCountsCapacityOnce(t *testing.T) {
 	plan := ft.Plan{ID: "p-1", Moves: []ft.Move{move(1, "vm-4", "host-a", "host-c"), move(2, "vm-1", "host-b", "host-c")}}
 	w.hosts["host-c"].free = ft.Resources{CPU: 8, MemoryMiB: 1536}
 	v := w.view()
-	if got := moves.Changes(&v, plan, w.pairs()); len(got) != 1 || !strings.Contains(got[0], "512 MiB short: move 2") {
+	if got := moves.Changes(&v, plan, w.pairs()); len(got) != 1 || !strings.Contains(got[0].String(), "512 MiB short: move 2") {
 		t.Errorf("got %q, want the second move short of 512 MiB", got)
 	}
 	plan.Moves[1].After = []int{1}
@@ -79,7 +79,7 @@ func TestChangesStayReadable(t *testing.T) {
 	pairs := w.pairs()
 	w.hosts["host-f"].state = ft.StateDead
 	v := w.view()
-	if got := moves.Changes(&v, plan, pairs); len(got) != 1 || strings.Count(got[0], "->") != 15 {
+	if got := moves.Changes(&v, plan, pairs); len(got) != 1 || strings.Count(got[0].String(), "->") != 15 {
 		t.Errorf("got %q, want one line with 15 moves", got)
 	}
 	w.hosts["host-f"].state = ft.StateAlive

@@ -47,7 +47,7 @@ func TestAMirrorNeedsCertainty(t *testing.T) {
 			if tt.want == begins {
 				return
 			}
-			if p := w.state.Offers; len(p) != 1 || p[0].ForceReason != "" || !strings.Contains(p[0].CheckAdvice, "First check whether host-e has power") {
+			if p := w.state.Offers; len(p) != 1 || !p[0].ForceReason.IsZero() || !strings.Contains(p[0].CheckAdvice.String(), "First check whether host-e has power") {
 				t.Errorf("%+v: want it offered, with what to look at, and without --force", p)
 			}
 			w.after(time.Hour)
@@ -76,7 +76,7 @@ func TestAMirrorNeedsCertainty(t *testing.T) {
 		w.want(offered)
 		w.after(10 * time.Second)
 		w.want("fence host-e 2")
-		if is := w.state.Waiting; len(is) != 1 || !strings.HasSuffix(is[0].Text, "its guests are waiting: no fence device has been able to switch it off since 00:00:20 UTC (no answer); web only when it is known to be off") {
+		if is := w.state.Waiting; len(is) != 1 || !strings.HasSuffix(is[0].Text.String(), "its guests are waiting: no fence device has been able to switch it off since 00:00:20 UTC (no answer); web only when it is known to be off") {
 			t.Errorf("%+v: want the leader to say that it goes on trying", is)
 		}
 		w.off(reportedVersion)

@@ -67,7 +67,7 @@ func TestFailoverAfterAChangeOfDisks(t *testing.T) {
 					t.Errorf("the failover has begun by itself: %v", began)
 				}
 				v = w.view()
-				if p := assess.Judge(w.now, w.state, &v, "web"); !slices.Equal(p.Failover.Without, tt.without) || !strings.Contains(p.ForceReason, tt.insist) {
+				if p := assess.Judge(w.now, w.state, &v, "web"); !slices.Equal(p.Failover.Without, tt.without) || !strings.Contains(p.ForceReason.String(), tt.insist) {
 					t.Errorf("got a start without %q, and %q; want %q and %q", p.Failover.Without, p.ForceReason, tt.without, tt.insist)
 				}
 			})
@@ -86,7 +86,7 @@ func TestAMarkedHeartbeatCountsUntilTheNextOne(t *testing.T) {
 			rebooted := func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil }
 			w.putInstance("host-b", ft.RoleSecondary, 3, withPeer("host-e"), viaRelay, rebooted)
 			v := w.view()
-			if p := assess.Judge(w.now, w.state, &v, "web"); !strings.Contains(p.ForceReason, want) {
+			if p := assess.Judge(w.now, w.state, &v, "web"); !strings.Contains(p.ForceReason.String(), want) {
 				t.Errorf("after a reboot of the replica's host: %q", p.ForceReason)
 			}
 			w.live(loss{reports: never, replica: never, leader: never, heartbeats: true})

@@ -76,7 +76,7 @@ func TestFailoverOfABoundPrimary(t *testing.T) {
 	w.dies("host-e")
 	w.step()
 	v := w.view()
-	if p := assess.Judge(w.now, w.state, &v, "web"); !p.Safe() || p.ForceReason != "" {
+	if p := assess.Judge(w.now, w.state, &v, "web"); !p.Safe() || !p.ForceReason.IsZero() {
 		t.Errorf("%+v: want it for anybody at once", p)
 	}
 
@@ -150,7 +150,7 @@ func TestNoFailover(t *testing.T) {
 			}
 			v := w.view()
 			p := assess.Judge(w.now, w.state, &v, "web")
-			if tt.why == "" && !p.Alive || !strings.Contains(p.WhyUnsafe(), tt.why) {
+			if tt.why == "" && !p.Alive || !strings.Contains(p.WhyUnsafe().String(), tt.why) {
 				t.Errorf("%+v: want it unsafe since %q", p, tt.why)
 			}
 		})
@@ -203,15 +203,15 @@ func TestPromotionWaitsForTheFence(t *testing.T) {
 			return assess.Judge(w.now, w.state, &v, "web")
 		}
 		w.after(14 * time.Second)
-		if p := judge(); !strings.Contains(p.WhyUnsafe(), "last responded 14s ago, and the guest may still be running there; try again in 1s") {
+		if p := judge(); !strings.Contains(p.WhyUnsafe().String(), "last responded 14s ago, and the guest may still be running there; try again in 1s") {
 			t.Errorf("%+v after 14 s: want it unsafe", p)
 		}
 		w.after(time.Second)
-		if p := judge(); !p.Safe() || !strings.Contains(p.ForceReason, "promote_after") {
+		if p := judge(); !p.Safe() || !strings.Contains(p.ForceReason.String(), "promote_after") {
 			t.Errorf("%+v after 15 s: want it for who insists", p)
 		}
 		w.after(5 * time.Second)
-		if p := judge(); !p.Safe() || p.ForceReason != "" {
+		if p := judge(); !p.Safe() || !p.ForceReason.IsZero() {
 			t.Errorf("%+v after 20 s: want it for anybody", p)
 		}
 	})
@@ -295,7 +295,7 @@ func TestFailoverOfAMirror(t *testing.T) {
 		copied(w, 0)
 		w.after(time.Hour)
 		w.want()
-		if v := w.view(); !strings.Contains(assess.Judge(w.now, w.state, &v, "web").WhyUnsafe(), want) {
+		if v := w.view(); !strings.Contains(assess.Judge(w.now, w.state, &v, "web").WhyUnsafe().String(), want) {
 			t.Errorf("%+v, want that %s", assess.Judge(w.now, w.state, &v, "web"), want)
 		}
 	}
@@ -305,25 +305,25 @@ func TestFailoverOfAMirror(t *testing.T) {
 	w.want()
 	w.after(time.Hour)
 	w.want()
-	if v := w.view(); len(w.state.Offers) > 0 || !assess.Judge(w.now, w.state, &v, "web").Safe() || !strings.Contains(assess.Judge(w.now, w.state, &v, "web").ForceReason, "it is no longer defined on host-e; its replica on host-b has everything") {
+	if v := w.view(); len(w.state.Offers) > 0 || !assess.Judge(w.now, w.state, &v, "web").Safe() || !strings.Contains(assess.Judge(w.now, w.state, &v, "web").ForceReason.String(), "it is no longer defined on host-e; its replica on host-b has everything") {
 		t.Errorf("deleted: %+v, want it with --force, and nobody told", assess.Judge(w.now, w.state, &v, "web"))
 	}
 	w = webWorld(t, leader.FailoverAuto)
 	w.hosts["host-e"].drop(uuidOf("web"))
 	w.putInstance("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror(0), off)
-	if v := w.view(); !strings.Contains(assess.Judge(w.now, w.state, &v, "web").ForceReason, "has everything that it wrote until the replica's process ended") {
+	if v := w.view(); !strings.Contains(assess.Judge(w.now, w.state, &v, "web").ForceReason.String(), "has everything that it wrote until the replica's process ended") {
 		t.Errorf("deleted, and its replica has stopped: %+v", assess.Judge(w.now, w.state, &v, "web"))
 	}
 	w = webWorld(t, leader.FailoverAuto)
 	w.putInstance("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off)
 	w.putInstance("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror(0), off)
 	w.want()
-	if v := w.view(); !strings.Contains(assess.Judge(w.now, w.state, &v, "web").WhyUnsafe(), "host-e is alive, and the guest is shut off there; use ftctl start") {
+	if v := w.view(); !strings.Contains(assess.Judge(w.now, w.state, &v, "web").WhyUnsafe().String(), "host-e is alive, and the guest is shut off there; use ftctl start") {
 		t.Errorf("shut off, and its replica does not run: %+v", assess.Judge(w.now, w.state, &v, "web"))
 	}
 	// Its host was reset and is back, and the replica's host takes the old connection for a good one.
 	w.putInstance("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionProtected, "secondary"), mirror(0))
-	if v := w.view(); !strings.Contains(assess.Judge(w.now, w.state, &v, "web").WhyUnsafe(), "host-e is alive, and the guest is shut off there; use ftctl start") {
+	if v := w.view(); !strings.Contains(assess.Judge(w.now, w.state, &v, "web").WhyUnsafe().String(), "host-e is alive, and the guest is shut off there; use ftctl start") {
 		t.Errorf("shut off, and its replica seems connected: %+v", assess.Judge(w.now, w.state, &v, "web"))
 	}
 	w = webWorld(t, leader.FailoverAuto) // shut down with its host, which does not come back
@@ -374,7 +374,7 @@ func TestFailoverInTheMiddleOfAMove(t *testing.T) {
 	w.dies("host-e")
 	w.after(20 * time.Second)
 	w.want("offer web host-e -> host-b intent")
-	if p := w.state.Offers; len(p) != 1 || !strings.Contains(p[0].ForceReason, "was being moved to host-c") {
+	if p := w.state.Offers; len(p) != 1 || !strings.Contains(p[0].ForceReason.String(), "was being moved to host-c") {
 		t.Errorf("offers %+v, want one that says what is lost", p)
 	}
 	// Once the new secondary is in COLO, it takes over.

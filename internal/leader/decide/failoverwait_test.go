@@ -41,7 +41,7 @@ func TestFailoverWaitsForTheWatchdog(t *testing.T) {
 	w.dies("host-e")
 	w.after(29 * time.Second)
 	w.want()
-	if v := w.view(); !strings.Contains(assess.Judge(w.now, w.state, &v, "web").WhyUnsafe(), "the guest may still be running there; try again in 1s") {
+	if v := w.view(); !strings.Contains(assess.Judge(w.now, w.state, &v, "web").WhyUnsafe().String(), "the guest may still be running there; try again in 1s") {
 		t.Errorf("%+v: want it refused even with --force", assess.Judge(w.now, w.state, &v, "web"))
 	}
 	w = webWorld(t, leader.FailoverAuto)

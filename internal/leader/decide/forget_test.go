@@ -126,7 +126,7 @@ func TestAHostThatNobodyKnowsIsNotDead(t *testing.T) {
 		}
 	}
 	v := w.view()
-	if p := assess.Judge(w.now, w.state, &v, "web"); !p.Safe() || !strings.Contains(p.ForceReason, "host-e has not responded for a day") {
+	if p := assess.Judge(w.now, w.state, &v, "web"); !p.Safe() || !strings.Contains(p.ForceReason.String(), "host-e has not responded for a day") {
 		t.Errorf("%+v: want it only for an operator who insists", p)
 	}
 	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-e"})
@@ -148,7 +148,7 @@ func TestAHostThatWasShutDown(t *testing.T) {
 	}
 	insists := func(leader string) {
 		v := w.view()
-		if p := assess.Judge(w.now, w.state, &v, "web"); !p.Safe() || !strings.Contains(p.ForceReason, "was stopped before it was lost") {
+		if p := assess.Judge(w.now, w.state, &v, "web"); !p.Safe() || !strings.Contains(p.ForceReason.String(), "was stopped before it was lost") {
 			t.Errorf("%s: %+v: want it for an operator who insists", leader, p)
 		}
 	}

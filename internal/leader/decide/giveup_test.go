@@ -29,7 +29,7 @@ func givingUp(t *testing.T) *world {
 	w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
 	w.putInstance("host-e", ft.RolePrimary, 3, withPeer("host-b"), pausedGuest)
 	w.want()
-	if why := w.state.Attempts["web"].WaitReason; !strings.Contains(why, "is being abandoned") {
+	if why := w.state.Attempts["web"].WaitReason; !strings.Contains(why.String(), "is being abandoned") {
 		t.Errorf("%q: want to hear that it is being given up", why)
 	}
 	w.after(giveUpDelay)
@@ -54,7 +54,7 @@ func TestATargetThatDoesNotWithdrawIsAskedToPromote(t *testing.T) {
 	w.state.Replies = w.state.Replies.Stays(w.requestOf("web"), "host-b may have started the guest")
 	w.after(time.Hour)
 	w.want("withdraw web at host-b", "promote web at host-b")
-	if why := w.state.Attempts["web"].WaitReason; !strings.Contains(why, "host-b may have started the guest") || !strings.Contains(why, "virsh undefine web --keep-nvram --keep-tpm --managed-save --snapshots-metadata --checkpoints-metadata on host-b") {
+	if why := w.state.Attempts["web"].WaitReason; !strings.Contains(why.String(), "host-b may have started the guest") || !strings.Contains(why.String(), "virsh undefine web --keep-nvram --keep-tpm --managed-save --snapshots-metadata --checkpoints-metadata on host-b") {
 		t.Errorf("%q: want why it waits, and what to do", why)
 	}
 	w.putInstance("host-b", ft.RolePrimary, 3)

@@ -82,7 +82,7 @@ func TestNothingStartsAGuestThatALivingHostRuns(t *testing.T) {
 			w.replica()
 			w.loses()
 			w.want()
-			wantText(t, "Unsafe", w.verdict().WhyUnsafe(), "it is running on host-c")
+			wantText(t, "Unsafe", w.verdict().WhyUnsafe().String(), "it is running on host-c")
 			if v := w.view(); assess.ServedElsewhere(&v, ownership.Guest{}, ft.LeaseHolder{Host: "host-e", UUID: uuidOf("web")}) != "host-c" {
 				t.Error("it may start with its host")
 			}
@@ -185,7 +185,7 @@ func TestLostMetadataAreRestored(t *testing.T) {
 		w.primary(noMetadata)
 		w.loses()
 		w.want()
-		wantText(t, "Unsafe", w.verdict().WhyUnsafe(), "host-b")
+		wantText(t, "Unsafe", w.verdict().WhyUnsafe().String(), "host-b")
 	})
 }
 
@@ -361,7 +361,7 @@ func TestARedefinedTargetWaitsForTheLostSourceOfItsSwitchover(t *testing.T) {
 			}
 			w.after(time.Hour)
 			w.want()
-			wantText(t, "the reason", w.state.Attempts["web"].WaitReason, "ftctl forget host-e")
+			wantText(t, "the reason", w.state.Attempts["web"].WaitReason.String(), "ftctl forget host-e")
 			tt.become(w)
 			w.want(tt.want)
 		}

@@ -48,7 +48,7 @@ func TestNoPromotionWhileAPrimaryMoves(t *testing.T) {
 	w.fenced("host-b")
 	w.state.Ledger, w.state.Settings = w.ledger.Clone(), w.with
 	v := w.view()
-	if is := assess.Judge(w.now, w.state, &v, "vm-2"); !strings.Contains(is.WhyUnsafe(), "its primary is being moved") {
+	if is := assess.Judge(w.now, w.state, &v, "vm-2"); !strings.Contains(is.WhyUnsafe().String(), "its primary is being moved") {
 		t.Errorf("%+v: want it refused", is)
 	}
 }

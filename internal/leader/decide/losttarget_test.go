@@ -52,7 +52,7 @@ func TestALostTargetMayHaveWritten(t *testing.T) {
 			w.primary(func(g *ft.Guest) { g.State = ft.GuestPaused })
 			w.after(time.Hour)
 			w.want()
-			if why := w.state.Attempts["web"].WaitReason; !strings.Contains(why, "web is waiting for host-b, which was lost") || !strings.Contains(why, ": ftctl forget host-b") {
+			if why := w.state.Attempts["web"].WaitReason; !strings.Contains(why.String(), "web is waiting for host-b, which was lost") || !strings.Contains(why.String(), ": ftctl forget host-b") {
 				t.Errorf("%s: %q: want why it waits, and what to do", tt.name, why)
 			}
 			w.hosts["host-b"].mute = false
@@ -60,7 +60,7 @@ func TestALostTargetMayHaveWritten(t *testing.T) {
 			w.want(tt.want...)
 			w.after(15 * time.Second)
 			w.want(tt.later...)
-			if why := w.state.Attempts["web"].WaitReason; strings.Contains(why, "ftctl forget") {
+			if why := w.state.Attempts["web"].WaitReason; strings.Contains(why.String(), "ftctl forget") {
 				t.Errorf("%s: %v", tt.name, why)
 			}
 		}

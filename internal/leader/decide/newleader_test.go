@@ -135,7 +135,7 @@ func TestReplicaOfAGuestOnTheLostLeader(t *testing.T) {
 			w.after(20 * time.Second)
 			w.putInstance("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror(tt.before+20*time.Second))
 			w.want(tt.want)
-			if tt.want != begins && !strings.Contains(w.state.Offers[0].ForceReason, "it is not known when host-e last responded") {
+			if tt.want != begins && !strings.Contains(w.state.Offers[0].ForceReason.String(), "it is not known when host-e last responded") {
 				t.Errorf("%+v", w.state.Offers[0])
 			}
 		})

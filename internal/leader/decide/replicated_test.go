@@ -68,7 +68,7 @@ func TestPromotionOfAReplicatedPair(t *testing.T) {
 	w.want(vm3Offer) // a silent host is not known to be off
 	w.after(time.Hour)
 	w.want()
-	if p := w.judge3(); !p.Safe() || !strings.Contains(p.ForceReason, "ftctl fence host-c") {
+	if p := w.judge3(); !p.Safe() || !strings.Contains(p.ForceReason.String(), "ftctl fence host-c") {
 		t.Errorf("%+v: want it for who insists, and what to look at", p)
 	}
 	w.fenced("host-c")
@@ -164,7 +164,7 @@ func TestNoPromotion(t *testing.T) {
 					w.ledger.Compliance = ft.ComplianceHistory{}
 				}
 			}
-			if p := w.judge3(); !strings.Contains(p.WhyUnsafe(), tt.unsafe) || !strings.Contains(p.ForceReason, tt.insist) || p.WhyUnsafe()+p.ForceReason == "" {
+			if p := w.judge3(); !strings.Contains(p.WhyUnsafe().String(), tt.unsafe) || !strings.Contains(p.ForceReason.String(), tt.insist) || p.WhyUnsafe()+p.ForceReason == "" {
 				t.Errorf("%+v: want unsafe %q, insist %q", p, tt.unsafe, tt.insist)
 			}
 		})
@@ -182,7 +182,7 @@ func TestPromotionThatFails(t *testing.T) {
 	w.want(vm3Offer)
 	w.after(time.Hour)
 	w.want()
-	if p := w.judge3(); !p.Safe() || !strings.Contains(p.ForceReason, "no standby") {
+	if p := w.judge3(); !p.Safe() || !strings.Contains(p.ForceReason.String(), "no standby") {
 		t.Errorf("%+v: want it for who insists, and why", p)
 	}
 	w.hosts["host-c"].state, w.hosts["host-c"].silent = ft.StateAlive, false

@@ -164,7 +164,7 @@ func TestFailoverOfAGuestWithARequiredReplica(t *testing.T) {
 				return
 			}
 			says := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
-			if p := w.verdict(); !says(p.WhyUnsafe(), tt.unsafe) || tt.unsafe == "" && (!says(p.ForceReason, tt.insist) || p.Confirm != tt.confirm) {
+			if p := w.verdict(); !says(p.WhyUnsafe().String(), tt.unsafe) || tt.unsafe == "" && (!says(p.ForceReason.String(), tt.insist) || p.Confirm != tt.confirm) {
 				t.Errorf("got %+v, want unsafe %q, insist %q, confirm %v", p, tt.unsafe, tt.insist, tt.confirm)
 			}
 		})
@@ -181,9 +181,9 @@ func TestAForcedFailoverOfAStoppedGuestWarnsOfLostWrites(t *testing.T) {
 		w := requiredWorld(t)
 		w.live(l)
 		p := w.verdict()
-		wantText(t, "Changes", p.Changes, want)
-		wantText(t, "LosslessAdvice", p.LosslessAdvice, "bring host-e back online")
-		if n := strings.Count(p.ForceReason, "is missing"); n != 1 {
+		wantText(t, "Changes", p.Changes.String(), want)
+		wantText(t, "LosslessAdvice", p.LosslessAdvice.String(), "bring host-e back online")
+		if n := strings.Count(p.ForceReason.String(), "is missing"); n != 1 {
 			t.Errorf("%d warnings in %q, want 1", n, p.ForceReason)
 		}
 	}
@@ -193,12 +193,12 @@ func TestAForcedFailoverOfAStoppedGuestWarnsOfLostWrites(t *testing.T) {
 func TestTheLedgerRemembersAnUnwatchedGuest(t *testing.T) {
 	w := requiredWorld(t)
 	w.live(loss{replica: never, leader: never})
-	if len(w.state.Waiting) != 1 || !strings.Contains(w.state.Waiting[0].Text, "still responds") {
+	if len(w.state.Waiting) != 1 || !strings.Contains(w.state.Waiting[0].Text.String(), "still responds") {
 		t.Errorf("the operators are told %+v, want why web is not failed over", w.state.Waiting)
 	}
 	w.term, w.state = 4, leader.State{}
 	delete(w.hosts, "host-e")
-	if got := w.live(loss{set: []func(*ft.Guest){stopped}}); got != 0 || !strings.Contains(w.verdict().ForceReason, "was up without its agent") {
+	if got := w.live(loss{set: []func(*ft.Guest){stopped}}); got != 0 || !strings.Contains(w.verdict().ForceReason.String(), "was up without its agent") {
 		t.Errorf("it begins after %v, and the verdict is %+v: want it to need --force", got, w.verdict())
 	}
 

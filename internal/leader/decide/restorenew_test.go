@@ -212,7 +212,7 @@ func TestAStopForARollbackIsNotTheOwners(t *testing.T) {
 		w.step()
 		w.newLeader()
 		w.loses()
-		if changes := w.verdict().Changes; (changes == "") != rollingBack {
+		if changes := w.verdict().Changes; (changes.IsZero()) != rollingBack {
 			t.Errorf("stopped by a rollback: %v; a failover would change %q", rollingBack, changes)
 		}
 	}

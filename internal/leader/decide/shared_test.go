@@ -43,7 +43,7 @@ func TestFailoverOnSharedStorage(t *testing.T) {
 			tt.become(w)
 			w.after(20 * time.Second)
 			w.want(tt.want)
-			if tt.want == offered && !strings.Contains(w.state.Offers[0].ForceReason, "is off. Check its power") {
+			if tt.want == offered && !strings.Contains(w.state.Offers[0].ForceReason.String(), "is off. Check its power") {
 				t.Errorf("%+v: want it to say what to check", w.state.Offers)
 			}
 		})
@@ -98,7 +98,7 @@ func TestSecondLossOnSharedStorage(t *testing.T) {
 				t.Errorf("%q: want %q", said, tt.want)
 			}
 			if tt.want != ends {
-				wantText(t, "Waits", w.state.Attempts["web"].WaitReason, "make sure that it is off, and run ftctl forget host-b")
+				wantText(t, "Waits", w.state.Attempts["web"].WaitReason.String(), "make sure that it is off, and run ftctl forget host-b")
 			}
 		})
 	}

@@ -36,7 +36,7 @@ func TestAGuestWhoseHostIsLostJustAfterItsStart(t *testing.T) {
 			if began := w.live(loss{}); began != 0 {
 				t.Fatalf("a failover begins after %v", began)
 			}
-			wantText(t, "ForceReason", w.verdict().ForceReason, tt.force)
+			wantText(t, "ForceReason", w.verdict().ForceReason.String(), tt.force)
 			if got := w.guestLines()["web"]; got.State != tt.state {
 				t.Errorf("web is %v (%s), want %v", got.State, got.Reason, tt.state)
 			}

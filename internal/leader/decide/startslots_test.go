@@ -44,7 +44,7 @@ func (w *world) boots(orders ft.StartOrders, hangs string, runs ...func(*ft.Gues
 		w.step()
 		w.after(time.Second)
 		for name := range orders {
-			if _, started := at[name]; started || w.state.NotYet(name) != "" {
+			if _, started := at[name]; started || !w.state.NotYet(name).IsZero() {
 				continue
 			}
 			if at[name] = s; name != hangs {
@@ -136,8 +136,8 @@ func TestAFewFailoversAtATime(t *testing.T) {
 		}
 	}
 	want(unorderedWaitMax+time.Second, "abcd")
-	wantText(t, "Waits", w.state.Attempts["e"].WaitReason, "e starts after 4 other guests on host-b")
-	if why := w.state.NotYet("unseen"); why != "" {
+	wantText(t, "Waits", w.state.Attempts["e"].WaitReason.String(), "e starts after 4 other guests on host-b")
+	if why := w.state.NotYet("unseen"); !why.IsZero() {
 		t.Errorf("a guest that starts with its host waits: %s", why)
 	}
 	w.namedInstance("a", "host-b", ft.RolePrimary, 3, viaRelay)
@@ -165,7 +165,7 @@ func TestTurnsInAFailover(t *testing.T) {
 			promoted = append(promoted, strings.Join(now, "+"))
 		}
 		if len(promoted) == 2 {
-			wantText(t, "Waits", w.state.Attempts["web"].WaitReason, "web starts after db, which is not up yet")
+			wantText(t, "Waits", w.state.Attempts["web"].WaitReason.String(), "web starts after db, which is not up yet")
 		}
 	}
 	if want := []string{"db", "x", "web"}; !slices.Equal(promoted, want) {
@@ -183,7 +183,7 @@ func TestGuestsStartBeforeOthersGetReplicas(t *testing.T) {
 			w.after(time.Second)
 			w.step()
 		}
-		return strings.Contains(w.state.Repairs["a"].WaitReason, "guests that are down are started first")
+		return strings.Contains(w.state.Repairs["a"].WaitReason.String(), "guests that are down are started first")
 	}
 	waitsAfter(unorderedWaitMax + time.Second)
 	w.namedInstance("a", "host-b", ft.RolePrimary, 3, viaRelay)

@@ -1,7 +1,6 @@
 package decide
 
 import (
-	"cmp"
 	"time"
 
 	"ftagent/internal/ft"
@@ -30,7 +29,7 @@ func Step(now time.Time, s leader.State, v ft.View) (leader.State, []leader.Acti
 	r := round.Begin(now, s.ForTerm(v.Leadership.Term), &v)
 	recordFacts(r)
 	recoverGuests(r)
-	r.State.HoldReason = cmp.Or(r.PauseText(), r.View.Unsettled, r.State.WhyBraked(r.Now))
+	r.State.HoldReason = ft.FirstReason(r.PauseText(), r.View.Unsettled, r.State.WhyBraked(r.Now))
 	placeReplicas(r)
 	cleanUp(r)
 	return r.State, r.Actions

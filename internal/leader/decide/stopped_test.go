@@ -44,9 +44,9 @@ func TestAStoppedGuestIsLeftToItsOwner(t *testing.T) {
 			w.off(reportedVersion)
 			w.want()
 			p := w.verdict()
-			wantText(t, "Unsafe", p.WhyUnsafe(), "")
-			wantText(t, "Insist", p.ForceReason, want)
-			wantText(t, "Changes", p.Changes, want)
+			wantText(t, "Unsafe", p.WhyUnsafe().String(), "")
+			wantText(t, "Insist", p.ForceReason.String(), want)
+			wantText(t, "Changes", p.Changes.String(), want)
 		}
 	}
 }
@@ -110,8 +110,8 @@ func TestAReplicaWithoutAProcessCanStart(t *testing.T) {
 	w.loses()
 	w.want("offer web host-e -> host-b intent")
 	p := w.verdict()
-	wantText(t, "Unsafe", p.WhyUnsafe(), "")
-	wantText(t, "Insist", p.ForceReason, "the replica on host-b has stopped")
+	wantText(t, "Unsafe", p.WhyUnsafe().String(), "")
+	wantText(t, "Insist", p.ForceReason.String(), "the replica on host-b has stopped")
 	if s := ft.PairByName(w.pairs(), "web").FirstSecondary(); s == nil || s.Host != "host-b" {
 		t.Errorf("the view shows the secondary %+v", s)
 	}

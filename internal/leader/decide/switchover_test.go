@@ -202,7 +202,7 @@ func TestTheOwnDisksOfABrokenSwitchoverLackNothing(t *testing.T) {
 	w.putInstance("host-e", ft.RoleSecondary, 3, withPeer("host-b"), viaRelay, apart)
 	w.putInstance("host-b", ft.RoleSecondary, 3, withPeer("host-e"), viaRelay, apart)
 	w.step()
-	if p := w.verdict(); p.Failover.To != "host-e" || p.ForceReason != "" {
+	if p := w.verdict(); p.Failover.To != "host-e" || !p.ForceReason.IsZero() {
 		t.Errorf("got %+v, want a start on host-e without --force", p)
 	}
 }

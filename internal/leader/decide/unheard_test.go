@@ -56,7 +56,7 @@ func TestAHostWhoseReportIsOldIsSuspect(t *testing.T) {
 		w := requiredWorld(t)
 		w.hosts["host-e"].silent, w.hosts["host-e"].held = true, held
 		w.after(16 * time.Second)
-		if v := w.view(); reported.HostByName(&v, "host-e").State != ft.StateSuspect || (v.Unsettled == "") != held {
+		if v := w.view(); reported.HostByName(&v, "host-e").State != ft.StateSuspect || (v.Unsettled.IsZero()) != held {
 			t.Errorf("held %v: it is %v, and plans wait for %q", held, reported.HostByName(&v, "host-e").State, v.Unsettled)
 		}
 	}

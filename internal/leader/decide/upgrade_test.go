@@ -37,7 +37,7 @@ func TestGuestsWaitForTheUpgradeOfAnAgent(t *testing.T) {
 				t.Errorf("got the alarms %+v, want one for each of %v", alarms, tt.unsupported)
 			}
 			pair, m := ft.PairByName(v.Snapshot.Pairs, "web"), secondaryMove(1, "web", "host-b", "host-c", ft.KindMove)
-			if code, why := moves.CheckMove(&v, pair, m); !strings.Contains(why, tt.refusal) || (code == ft.RefusedVersion) != (tt.refusal != "") {
+			if code, why := moves.CheckMove(&v, pair, m); !strings.Contains(why.String(), tt.refusal) || (code == ft.RefusedVersion) != (tt.refusal != "") {
 				t.Errorf("the move is refused with %q, %q: want %q", code, why, tt.refusal)
 			}
 			plan, err := planner.Plan(v.Snapshot, planner.Options{Protect: planner.ProtectOptions{Pairs: []string{"web"}}})

@@ -82,7 +82,7 @@ func (s *scene) ordered(st *ft.OrderStatus) {
 // told returns the view as lines: first the alarms, then the pairs with their hosts.
 func told(v ft.View) []string {
 	var out []string
-	if v.Unsettled != "" {
+	if !v.Unsettled.IsZero() {
 		out = append(out, "unsettled: "+v.Unsettled)
 	}
 	for _, a := range v.Alarms {

@@ -57,7 +57,7 @@ func TestFailoverOfAGuestThatItsHostCannotStart(t *testing.T) {
 				got = byItself
 			case !p.Safe():
 				got = never
-			case p.ForceReason != "":
+			case !p.ForceReason.IsZero():
 				got = withForce
 			}
 			if got != tt.want {

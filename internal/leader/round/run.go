@@ -8,20 +8,18 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
 
 // CancellationText returns who cancelled the run, and why.
-func CancellationText(c *ft.Cancel) string {
-	message := "cancelled"
+func CancellationText(c *ft.Cancel) ft.Reason {
+	cancelled := reasons.PlanCancelled.With()
 	if c.By != "" {
-		message += " by " + c.By
+		cancelled = reasons.PlanCancelledBy.With(c.By)
 	}
-	if c.Reason != "" {
-		message += ": " + text.Verbatim(c.Reason)
-	}
-	return message
+	return ft.JoinReasons(": ", cancelled, ft.Verbatim(text.Verbatim(c.Reason)))
 }
 
 // BeginRun proposes the ledger entry that starts a plan. wanted holds the names of the pairs for which the plan was made. If a
@@ -141,7 +139,7 @@ func (r *Round) MayPlan() bool {
 	if r.HasUrgentWork() || r.MissesHost() {
 		return false
 	}
-	return r.State.HoldReason == "" && r.State.Brake == nil
+	return r.State.HoldReason.IsZero() && r.State.Brake == nil
 }
 
 // ProposeForRun proposes an entry about the running plan.

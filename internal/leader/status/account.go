@@ -130,8 +130,8 @@ func (c *statusBuilder) recordReplication() {
 		pair.Protection = new(state.Explain(pair.Name, view.Protection))
 		if protection := pair.Protection; protection.State == ft.ProtectionProtected && c.lacksTarget() {
 			protection.State = ft.ProtectionDegraded
-			protection.Reason = c.assessment.WhyNoTarget()
-			protection.Unready = c.assessment.WhyNoTarget()
+			protection.SetReason(c.assessment.WhyNoTarget())
+			protection.SetUnready(protection.Why())
 			protection.Since = time.Time{}
 		}
 		if pair.Mechanism.Has(ft.DiskReplica) && pair.Primary != nil {
@@ -150,7 +150,7 @@ func (c *statusBuilder) recordReplication() {
 	c.guestStatus.Verified = pair.Verified()
 	c.guestStatus.PreferredHost = c.assessment.Record().Hosts.Preferred
 	c.guestStatus.Failback = c.assessment.Record().Failback
-	c.guestStatus.FailbackDetail = state.Failbacks[pair.Name].Detail
+	c.guestStatus.FailbackDetail = state.Failbacks[pair.Name].Detail.String()
 	c.guestStatus.AllowedHosts = c.assessment.Record().Hosts.Allowed
 	c.guestStatus.LagS = max(health.DisconnectedFor, health.Checkpoint).Round(time.Millisecond).Seconds()
 }

@@ -1,11 +1,10 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/monitor/summary"
+	"ftagent/internal/ft/reasons"
 )
 
 // This file shows the state of the guests' address hooks, which are the programs that make a guest's network address follow it.
@@ -25,17 +24,17 @@ func (c *statusBuilder) addressFlaw() (f setupFlaw) {
 	}
 	// A hook that fails comes first, because a host that cannot look for hooks makes them seem missing on all others.
 	host := affected[max(0, slices.IndexFunc(affected, func(h ft.HostID) bool { return address.HookOn(h) != nil }))]
-	f.reason = address.WhyItStaysBehind(host)
+	f.reason = reasons.AddressStaysBehind.With(address.WhyItStaysBehind(host))
 	switch hook := address.HookOn(host); {
 	case hook != nil && !ft.IsNameForAddressHook(name):
-		f.remedy = "rename the guest, because address hooks are not called for its name"
+		f.remedy = reasons.RenameForAddressHook.With()
 	case hook != nil:
-		f.remedy = fmt.Sprintf("fix %s on %s; a failover is still possible, but clients might not find the guest", hook.Program, host)
+		f.remedy = reasons.FixAddressHook.With(hook.Program, host)
 	case len(address.Hooks) > 0:
-		f.remedy = fmt.Sprintf("copy %s from %s to %s", address.Hooks[0].Program, address.Hooks[0].Host, host)
+		f.remedy = reasons.CopyAddressHook.With(address.Hooks[0].Program, address.Hooks[0].Host, host)
 	default:
-		f.remedy = "add an address hook (" + ft.SeeAddressHooks + "), or state that no client needs its address"
-		f.command.Line = summary.Command("ftctl protect", name, " --no-clients")
+		f.remedy = reasons.AddAddressHook.With(ft.SeeAddressHooks, name)
+		f.command.Line = commandOf(f.remedy)
 	}
 	return f
 }

@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/leader/allowedhosts"
 	"ftagent/internal/leader/reported"
-	"ftagent/internal/monitor/summary"
 	"ftagent/internal/planner"
 )
 
@@ -24,7 +24,7 @@ func (c *statusBuilder) judgeCapacity() finding {
 		return finding{}
 	}
 	shortage := pair.Shortages[0]
-	f := finding{reason: shortage.Reason}
+	f := finding{reason: reasons.ReplicaHostShort.With(shortage.Reason)}
 	hasCapacity := func(r ft.ReplicaStatus) bool { return c.isUsefulReplica(r) && pair.ShortageOn(r.Host) == nil }
 	if slices.ContainsFunc(c.protection.Replicas, hasCapacity) { // only a guest with a replica set lists its replicas
 		return f
@@ -33,17 +33,15 @@ func (c *statusBuilder) judgeCapacity() finding {
 	isShared := c.cluster.View.Snapshot.Policy.Reserve == ft.ReserveOneFailure
 	switch other := c.hostWithCapacity(); {
 	case other == "":
-		f.remedy = "no data is at risk; stop or move a guest on " + string(shortage.Host) + ", or add or reopen a host"
+		f.remedy = reasons.FreeCapacity.With(shortage.Host)
 	case isShared && c.awaitsGuests(other):
-		f.remedy = "no data is at risk, and the guests of " + string(other) + " can return to it"
-		f.command.Line = summary.Command("ftctl failback --all", string(other), "")
+		f.remedy = reasons.FailBackForCapacity.With(other)
 	case isShared:
-		f.remedy = "no data is at risk, and another host has enough capacity"
-		f.command.Line = "ftctl rebalance"
+		f.remedy = reasons.RebalanceForCapacity.With()
 	default:
-		f.remedy = "no data is at risk, and another host has enough capacity"
-		f.command.Line = summary.Command("ftctl protect", c.guestStatus.Name, " --to "+string(other)+" --move")
+		f.remedy = reasons.MoveReplicaForCapacity.With(c.guestStatus.Name, other)
 	}
+	f.command.Line = commandOf(f.remedy)
 	return f
 }
 

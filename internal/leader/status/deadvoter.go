@@ -1,31 +1,28 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 )
 
-// voterRemedy returns advice, and a command if there is one, for a guest that could not be failed over because the loss of its
-// host would leave the voters without a majority.
-func (b *publisher) voterRemedy() (detail, command string) {
-	voters := b.status.Failover.Voters
-	i := slices.IndexFunc(voters, func(h ft.HostID) bool { return b.stateOf(h) == ft.StateDead })
-	if i < 0 {
-		return "", doctorCommand
+// adviseOnVoters adds advice for a guest that could not be failed over because the loss of its host would leave the voters without
+// a majority.
+func (c *statusBuilder) adviseOnVoters() {
+	voters := c.status.Failover.Voters
+	i := slices.IndexFunc(voters, func(h ft.HostID) bool { return c.stateOf(h) == ft.StateDead })
+	switch spare := c.spareVoter(voters); {
+	case i < 0:
+		c.guestStatus.Help.Line = doctorCommand
+	case spare == "":
+		c.advise(reasons.DeadVoterNeedsHost.With(voters[i]))
+	case c.cluster.State.Ledger.AutoVoters:
+		c.advise(reasons.DeadVoterWillBeReplaced.With(voters[i], spare))
+	default:
+		c.advise(reasons.ReplaceDeadVoter.With(voters[i], spare))
 	}
-	detail = fmt.Sprintf("the voter %s is dead. Bring it back online, or ", voters[i])
-	spare := b.spareVoter(voters)
-	if spare == "" {
-		return detail + "add a host that can replace it", ""
-	}
-	command = fmt.Sprintf("ftctl voters replace %s %s", voters[i], spare)
-	if b.cluster.State.Ledger.AutoVoters {
-		return detail + "the leader replaces it after ten minutes. To choose the voters yourself from now on:", command
-	}
-	return detail + "replace it:", command
 }
 
 // spareVoter returns a live host that does not vote, from the fault domain with the fewest live voters. It returns an empty

@@ -1,9 +1,8 @@
 package status
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
 )
@@ -20,35 +19,35 @@ func revivedAlarms(c *assess.Cluster) (all []ft.Alarm) {
 		if f == nil || f.End() != ft.EndPromoted || f.Kind().Planned() {
 			continue
 		}
-		if message := revivedText(c.View, *f); message != "" {
-			all = append(all, ft.Alarm{Code: ft.AlarmRevived, Host: f.To, Pair: f.Pair, Text: message})
+		if message := revivedText(c.View, *f); !message.IsZero() {
+			all = append(all, ft.Alarm{Code: ft.AlarmRevived, Host: f.To, Pair: f.Pair, Text: message.String()})
 		}
 	}
 	return all
 }
 
-// revivedText returns the alarm text if a completed failover has started a deleted guest, and otherwise an empty string. The
+// revivedText returns the alarm if a completed failover has started a deleted guest, and otherwise no reason. The
 // alarm lasts while the old host reports the deletion, and afterwards while another guest of the same name runs. If the leader
 // learned of the deletion only after the failover, the alarm requires such a namesake, because an administrator may just have
 // removed the stale definition on the old host.
-func revivedText(v *ft.View, f ft.Failover) string {
+func revivedText(v *ft.View, f ft.Failover) ft.Reason {
 	isRecent := reported.ReportsDeletion(v.Host(f.From), f.UUID)
 	to := v.Host(f.To)
 	if !f.Deleted && !isRecent || !reported.IsReporting(to) {
-		return ""
+		return ft.Reason{}
 	}
 	g := to.Guest(f.UUID)
 	if g == nil || g.IsReplica() || !g.State.Active() {
-		return ""
+		return ft.Reason{}
 	}
-	fact := fmt.Sprintf("%s was deleted on %s, but a failover started it on %s", g.Name, f.From, f.To)
+	fact := reasons.StartedAfterDeletion.With(g.Name, f.From, f.To)
 	if other := runningNamesake(v, g); other != "" {
-		return fmt.Sprintf("%s, and another %s is running on %s. Delete or rename one of them", fact, g.Name, other)
+		return reasons.RevivedBesideNamesake.With(fact, g.Name, other)
 	}
 	if f.Deleted && isRecent {
-		return fmt.Sprintf("%s. To delete it again, run on that host: %s", fact, reported.UndefineCommand(*g))
+		return reasons.RevivedUnwanted.With(fact, reported.UndefineCommand(*g))
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // runningNamesake returns a host on which another guest with the same name runs, or an empty string.

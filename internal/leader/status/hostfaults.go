@@ -1,10 +1,10 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -18,8 +18,10 @@ func (c *statusBuilder) applyServiceFaults() {
 	}
 	for _, fault := range c.domain.Host.Faults {
 		if fault.Effect == ft.EffectService && fault.Concerns(guest.UUID) {
-			guest.State, guest.Reason = ft.ServiceDown, fault.Text
-			guest.Recovery, guest.Detail = ft.RecoveryRepair, fault.Remedy
+			guest.State = ft.ServiceDown
+			guest.SetReason(reasons.HostFaultStopsGuest.With(fault.Text))
+			guest.Recovery = ft.RecoveryRepair
+			guest.SetDetail(ft.Verbatim(fault.Remedy))
 			return
 		}
 	}
@@ -28,7 +30,7 @@ func (c *statusBuilder) applyServiceFaults() {
 // libvirtHookFlaw names a host of the guest or of its replicas on which nothing would keep libvirt from starting a stale copy.
 func (c *statusBuilder) libvirtHookFlaw() setupFlaw {
 	f := c.faultFlaw(func(fault ft.HostFault) bool { return fault.Code == ft.AlarmLibvirtHook })
-	if f.reason != "" {
+	if !f.reason.IsZero() {
 		f.command.Line = doctorCommand
 	}
 	return f
@@ -36,7 +38,7 @@ func (c *statusBuilder) libvirtHookFlaw() setupFlaw {
 
 // hostFlaw names any other fault of a host that may prevent or spoil the guest's failover.
 func (c *statusBuilder) hostFlaw() setupFlaw {
-	if f := c.faultFlaw(func(fault ft.HostFault) bool { return fault.Code != ft.AlarmLibvirtHook }); f.reason != "" {
+	if f := c.faultFlaw(func(fault ft.HostFault) bool { return fault.Code != ft.AlarmLibvirtHook }); !f.reason.IsZero() {
 		return f
 	}
 	return c.voterFlaw()
@@ -56,7 +58,7 @@ func (c *statusBuilder) faultFlaw(matches func(ft.HostFault) bool) setupFlaw {
 				degrades = reported.IsMirroredOrCOLO(instance.Guest) // The secondary of a replicated pair already runs, and has no copies.
 			}
 			if degrades && fault.Concerns(instance.Guest.UUID) && matches(fault) {
-				return setupFlaw{reason: fault.Text, remedy: fault.Remedy}
+				return setupFlaw{reason: reasons.HostFaultRisksFailover.With(fault.Text), remedy: ft.Verbatim(fault.Remedy)}
 			}
 		}
 	}
@@ -81,8 +83,9 @@ func (c *statusBuilder) voterFlaw() (f setupFlaw) {
 		return h == c.guestStatus.Host || cannotVote(h) || c.stateOf(h) == ft.StateDead
 	})
 	if len(remaining) < ft.Majority(len(terms.Voters)) {
-		f.reason = fmt.Sprintf("%s cannot vote, so without %s too few voters are left for a failover", terms.Voters[i], c.guestStatus.Host)
-		f.remedy, f.command.Line = "repair or replace that voter", "ftctl voters"
+		f.reason = reasons.VoterCannotVote.With(terms.Voters[i], c.guestStatus.Host)
+		f.remedy = reasons.RepairVoter.With()
+		f.command.Line = commandOf(f.remedy)
 	}
 	return f
 }

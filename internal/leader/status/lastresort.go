@@ -1,10 +1,8 @@
 package status
 
 import (
-	"fmt"
-
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
 
@@ -37,19 +35,19 @@ func (c *statusBuilder) findLastResort() {
 	if guest.State == ft.ServiceUnknown {
 		guest.State = ft.ServiceDown
 	}
-	guest.RecoveryStatus = a.Recovery()
+	guest.SetRecovery(a.Recovery())
 	guest.Help = ft.Command{} // summary.Fill adds the failover
 }
 
 // findPausedCopy advises destroying the process of a paused old primary, so that its disks can be used as a last resort. Its
 // agent keeps that process until the guest runs elsewhere, and no failover uses a copy that still has such a process.
 func (c *statusBuilder) findPausedCopy() {
-	var lossless string
+	var lossless ft.Reason
 	switch host := c.assessment.PrimaryHost(); {
 	case c.assessment.PrimaryHostHasNoImages():
-		lossless = fmt.Sprintf("make its images available again on %s", host)
+		lossless = reasons.ProvideImages.With(host)
 	case host != "" && c.isHostLost(host) && c.guestStatus.State != ft.ServiceUnknown:
-		lossless = fmt.Sprintf("bring %s back online", host)
+		lossless = reasons.BringHostBack.With(host)
 	default:
 		return
 	}
@@ -62,11 +60,8 @@ func (c *statusBuilder) findPausedCopy() {
 		if c.guestStatus.State == ft.ServiceUnknown {
 			c.guestStatus.State = ft.ServiceDown
 		}
-		c.guestStatus.RecoveryStatus = ft.RecoveryStatus{
-			Recovery: ft.RecoveryRepair,
-			Detail:   fmt.Sprintf("%s; or, to use the older copy that is paused on %s", lossless, old.Host.Host),
-		}
-		c.guestStatus.Help = ft.Command{Line: "virsh destroy " + text.Shell(old.Guest.Name), On: old.Host.Host}
+		c.guestStatus.SetRecovery(ft.RecoveryStatus{Recovery: ft.RecoveryRepair}, reasons.UsePausedCopy.With(lossless, old.Host.Host))
+		c.guestStatus.Help = virsh("destroy", old)
 		return
 	}
 }
@@ -81,9 +76,6 @@ func (c *statusBuilder) findEmptyTarget(f ft.Failover) {
 	if c.assessment.NewestOutdated() == nil {
 		return
 	}
-	c.guestStatus.RecoveryStatus = ft.RecoveryStatus{
-		Recovery: ft.RecoveryRepair,
-		Detail:   fmt.Sprintf("an image is missing on %s. Make it available again; or, to discard that copy and use an older one", f.To),
-	}
+	c.guestStatus.SetRecovery(ft.RecoveryStatus{Recovery: ft.RecoveryRepair}, reasons.ProvideOrDiscardImage.With(f.To))
 	c.guestStatus.Help = ft.Command{Line: reported.UndefineCommand(*target.Guest), On: f.To}
 }

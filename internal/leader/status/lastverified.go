@@ -1,6 +1,9 @@
 package status
 
-import "ftagent/internal/ft"
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
+)
 
 // differenceFlaw says that a failover would not bring back the guest's data as they are, because a verification has left a
 // difference. One of the two hosts has corrupted data.
@@ -15,8 +18,7 @@ func (c *statusBuilder) differenceFlaw() (f setupFlaw) {
 		}
 		hasSwapped := v.Replica == c.guestStatus.Host // A switchover counts as a replacement, but leaves the difference.
 		if hasSwapped || !v.Replaced {
-			f.reason = "it differed from its replica, which was not repaired"
-			f.remedy = `find out which of them is right; see "When a replica differs" in man 7 ftagent`
+			f = flawOf(reasons.DifferenceUnrepaired.With())
 		}
 	}
 	return f

@@ -1,9 +1,8 @@
 package status
 
 import (
-	"cmp"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/restores"
 )
@@ -21,14 +20,14 @@ func (b *publisher) recordLoss(guest *ft.GuestStatus) {
 		return
 	}
 	guest.Lost = survey.Describe()
-	lossText := restores.NewChecker(b.cluster).RestoreLossText(guest)
-	if lossText == "" {
+	loss := restores.NewChecker(b.cluster).RestoreLoss(guest)
+	if loss.IsZero() {
 		return
 	}
 	if guest.State == ft.ServiceUnknown {
 		guest.State = ft.ServiceDown
 	}
-	guest.Reason = cmp.Or(guest.Reason, "no host has a usable copy")
-	guest.RecoveryStatus = ft.RecoveryStatus{Recovery: ft.RecoveryRestore, Detail: lossText, LosslessAdvice: survey.LosslessAdvice()}
+	guest.SetReason(ft.FirstReason(guest.Explanation.Reason, reasons.NoUsableCopy.With()))
+	guest.SetRecovery(ft.RecoveryStatus{Recovery: ft.RecoveryRestore, LosslessAdvice: survey.LosslessAdvice().String()}, loss)
 	guest.Help = ft.Command{Line: restores.NewChecker(b.cluster).RestoreCommand(guest)}
 }

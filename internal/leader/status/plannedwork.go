@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/monitor/summary"
@@ -35,15 +36,15 @@ func (c *statusBuilder) markPlannedWork() {
 	switch {
 	case guest.State == ft.ServiceRunning && c.assessment.Record().ProtectionEnded():
 		guest.FirstCopy = false
-		c.showAsPlanned(ft.ProtectionLevelNone, "its protection is being removed")
+		c.showAsPlanned(ft.ProtectionLevelNone, reasons.ProtectionEnding.With())
 	case lacksReplica && c.isAttachingReplicas():
-		c.showAsPlanned(ft.ProtectionLevelSyncing, "it has just been started, and its replica is being attached")
+		c.showAsPlanned(ft.ProtectionLevelSyncing, reasons.ReplicaBeingAttached.With())
 	case !c.isMakingProgress():
 	case lacksReplica && c.isCopiedForTheFirstTime():
 		guest.FirstCopy = true
-		c.showAsPlanned(ft.ProtectionLevelSyncing, "its first replica is about to be created")
+		c.showAsPlanned(ft.ProtectionLevelSyncing, reasons.FirstReplicaDue.With())
 	case lacksReplica && c.healthLags() && c.isCompletingMove():
-		c.showAsPlanned(ft.ProtectionLevelSyncing, "its host has not confirmed the new replica yet")
+		c.showAsPlanned(ft.ProtectionLevelSyncing, reasons.NewReplicaUnconfirmed.With())
 	case summary.LacksCopy(guest) && (c.isCopiedForTheFirstTime() || c.assessment.Record().FailoverInProgress()):
 		guest.Planned = true
 	case summary.Short(guest), summary.LacksCopy(guest) && len(guest.Copies) > 1:
@@ -75,12 +76,14 @@ func (c *statusBuilder) dropAlarmOfReplacedReplica() {
 }
 
 // showAsPlanned marks the guest as Planned. The level and the reason replace those of a guest that has another level.
-func (c *statusBuilder) showAsPlanned(level ft.ProtectionLevel, reason string) {
+func (c *statusBuilder) showAsPlanned(level ft.ProtectionLevel, reason ft.Reason) {
 	guest := &c.guestStatus
 	guest.Planned = true
 	if guest.Protection != level {
-		guest.Protection, guest.Reason = level, reason
-		guest.RecoveryStatus, guest.Help = ft.RecoveryStatus{}, ft.Command{}
+		guest.Protection = level
+		guest.SetReason(reason)
+		guest.SetRecovery(ft.RecoveryStatus{}, ft.Reason{})
+		guest.Help = ft.Command{}
 		guest.Since = time.Time{}
 	}
 }
@@ -111,7 +114,7 @@ func (c *statusBuilder) isMakingProgress() bool {
 	if c.status.Paused() || state.Brake != nil || c.isOverdue() {
 		return false
 	}
-	return repair.Failures == 0 && repair.NoHostReason == "" && c.lastFailure(run) == ""
+	return repair.Failures == 0 && repair.NoHostReason.IsZero() && c.lastFailure(run) == ""
 }
 
 // isOverdue reports whether the latest change to the guest's protection began more than plannedWorkMax ago.

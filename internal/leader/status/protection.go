@@ -2,10 +2,10 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
 )
@@ -18,9 +18,9 @@ import (
 type finding struct {
 	// flaw is empty if the failover has no flaw, or if there would be no failover at all. There may be a reason even then.
 	flaw   ft.Flaw
-	reason string
+	reason ft.Reason
 	cause  ft.HostID // the dead host that is to blame, if any
-	remedy string
+	remedy ft.Reason
 	// command is zero if no single command removes the flaw.
 	command ft.Command
 	// isUnreported is true if the only problem is that the guest's host has not reported its protection yet.
@@ -44,11 +44,12 @@ func (c *statusBuilder) findProtection() {
 		pair.Flaw = ft.FlawReplica
 	case pair.Suspended():
 		guest.Protection = ft.ProtectionLevelSuspended
-		guest.Reason = c.protection.Suspended.String()
+		guest.SetReason(reasons.ProtectionSuspended.With(c.protection.Suspended.String()))
 		guest.Until = c.protection.Suspended.Until
 		return
 	case c.protection.State == ft.ProtectionSeeding && pair.Lost == ft.LostNothing:
-		guest.Protection, guest.Reason = ft.ProtectionLevelSyncing, cmp.Or(c.protection.Reason, "its replica is not in sync yet")
+		guest.Protection = ft.ProtectionLevelSyncing
+		guest.SetReason(ft.FirstReason(c.protection.Why(), reasons.NotInSyncYet.With()))
 		guest.Replica = cmp.Or(c.domain.Metadata().Next, guest.Replica)
 		return
 	default:
@@ -62,13 +63,15 @@ func (c *statusBuilder) findProtection() {
 // recordFinding writes a finding into the status of the guest and its pair.
 func (c *statusBuilder) recordFinding(f finding) {
 	guest := &c.guestStatus
-	guest.Reason, guest.Cause = f.reason, f.cause
-	guest.Detail, guest.Help = f.remedy, f.command
+	guest.SetReason(f.reason)
+	guest.Cause = f.cause
+	guest.SetDetail(f.remedy)
+	guest.Help = f.command
 	c.pairStatus.Flaw = f.flaw
 	c.protectionIsUnreported = f.isUnreported
 	if f.correctsPair {
 		protection := c.protection
-		protection.Reason = f.reason
+		protection.SetReason(f.reason)
 		c.pairStatus.Protection = &protection
 	}
 }
@@ -88,19 +91,31 @@ func (c *statusBuilder) judgeSecondaries() finding {
 	case healthy && pair.Status != ft.PairConflict && ft.CountInSync(c.protection.Replicas) > 0: // only a guest with a replica set lists its replicas
 		return c.judgeSet()
 	case pair.Status != ft.PairConflict && c.stateOf(replica) == ft.StateDead:
-		return finding{flaw: ft.FlawReplica, reason: fmt.Sprintf("the host of its replica, %s, is dead", replica), cause: replica}
+		return finding{flaw: ft.FlawReplica, reason: reasons.ReplicaHostDead.With(replica), cause: replica}
 	case !healthy && pair.Status != ft.PairConflict:
 		return c.withUnfitDeviceBlamed(finding{
 			flaw:         ft.FlawReplica,
-			reason:       cmp.Or(c.protection.Reason, pair.Reason, "its host has not reported yet how it is protected"),
+			reason:       ft.FirstReason(c.protection.Why(), c.pairReason(), reasons.ProtectionUnreported.With()),
 			isUnreported: c.protection.Reason == "" && pair.Reason == "",
 		})
 	case pair.Status == ft.PairNonCompliant:
-		return finding{flaw: ft.FlawPlacement, reason: pair.Reason}
+		return finding{flaw: ft.FlawPlacement, reason: c.pairReason()}
 	case pair.Status != ft.PairCompliant || pair.Reason != "":
-		return finding{flaw: ft.FlawReplica, reason: pair.Reason}
+		return finding{flaw: ft.FlawReplica, reason: c.pairReason()}
 	}
 	return c.judgeTakeover()
+}
+
+// pairReason returns what the placement matrix says is wrong with the guest's pair, or no reason.
+func (c *statusBuilder) pairReason() ft.Reason {
+	switch pair := c.pairStatus; {
+	case pair.Reason == "":
+		return ft.Reason{}
+	case pair.Status == ft.PairNonCompliant:
+		return reasons.PairNotCompliant.With(pair.Reason)
+	default:
+		return reasons.PairIncomplete.With(pair.Reason)
+	}
 }
 
 // firstRequestWait is how long after the start of a guest's protection the request for its first replica may still arrive.
@@ -159,17 +174,18 @@ func (c *statusBuilder) judgeTakeover() finding {
 	guest, standby := &c.guestStatus, c.replica.Guest
 	switch impact := guest.IfLost.Impact; {
 	case c.standbyIsPaused():
-		return finding{flaw: ft.FlawReplica, reason: fmt.Sprintf("its secondary is paused on %s", guest.Replica)}
+		return finding{flaw: ft.FlawReplica, reason: reasons.SecondaryPaused.With(guest.Replica)}
 	case standby.PromotionError != "":
-		return finding{flaw: ft.FlawReplica, reason: standby.PromotionError, remedy: "correct its promotion program on " + string(guest.Replica)}
+		why := reasons.PromotionProgramBroken.With(standby.PromotionError, guest.Replica)
+		return finding{flaw: ft.FlawReplica, reason: why, remedy: remedyOf(why)}
 	case impact == ft.ImpactLost:
-		return finding{reason: cmp.Or(c.protection.Unready, c.protection.Reason, "nothing could take over now")}
+		return finding{reason: ft.FirstReason(c.protection.WhyUnready, c.protection.Why(), reasons.NothingCouldTakeOver.With())}
 	case impact == ft.ImpactNoMajority:
-		return finding{reason: fmt.Sprintf("without %s, too few voters are left for a failover", guest.Host)}
+		return finding{reason: reasons.TooFewVotersLeft.With(guest.Host)}
 	case impact == ft.ImpactManual && c.status.Leader == nil:
-		return finding{reason: "a snapshot names no promotion program"}
+		return finding{reason: reasons.PromotionProgramUnknown.With()}
 	case impact == ft.ImpactManual:
-		return finding{reason: fmt.Sprintf("no promotion program on %s", guest.Replica)}
+		return finding{reason: reasons.NoPromotionProgram.With(guest.Replica)}
 	}
 	return c.judgeFailover()
 }
@@ -178,7 +194,7 @@ func (c *statusBuilder) judgeTakeover() finding {
 // except beside a running recovery instance.
 func (c *statusBuilder) judgeFailover() finding {
 	capacity := c.judgeCapacity()
-	capacity.reason = leader.JoinReasons(capacity.reason, c.riskOfDomainLoss())
+	capacity.reason = ft.JoinReasons("; ", capacity.reason, c.riskOfDomainLoss())
 	if capacity.flaw != "" {
 		return capacity
 	}
@@ -186,17 +202,17 @@ func (c *statusBuilder) judgeFailover() finding {
 		return rival
 	}
 	setup := c.judgeSetup()
-	setup.reason = leader.JoinReasons(setup.reason, capacity.reason)
+	setup.reason = ft.JoinReasons("; ", setup.reason, capacity.reason)
 	return setup
 }
 
-// riskOfDomainLoss says that the loss of the guest's fault domain would leave too few voters, or returns an empty string.
-func (c *statusBuilder) riskOfDomainLoss() string {
+// riskOfDomainLoss says that the loss of the guest's fault domain would leave too few voters, or returns no reason.
+func (c *statusBuilder) riskOfDomainLoss() ft.Reason {
 	domain := c.domains[c.guestStatus.Host]
 	if domain != "" && c.status.IfLost(c.hosts, c.pairStatus, func(h ft.HostID) bool { return c.domains[h] == domain }).Impact == ft.ImpactNoMajority {
-		return fmt.Sprintf("not protected against the loss of %v %s, which has most of the live voters", c.status.Level, domain)
+		return reasons.DomainHasMostVoters.With(c.status.Level, domain)
 	}
-	return ""
+	return ft.Reason{}
 }
 
 // standbyIsPaused reports whether the secondary of a replicated pair is paused. It returns false for other kinds of pairs, in

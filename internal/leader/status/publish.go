@@ -2,13 +2,13 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -106,9 +106,10 @@ func (b *publisher) markIfHostUnreachable(guest *ft.GuestStatus) bool {
 	case ft.StateDead:
 		guest.State = ft.ServiceDown
 		guest.Cause = guest.Host
-		guest.Reason = fmt.Sprintf("its host, %s, is dead", guest.Host)
+		guest.SetReason(reasons.HostDead.With(guest.Host))
 	case ft.StateSuspect:
-		guest.State, guest.Reason = ft.ServiceUnknown, fmt.Sprintf("its host, %s, is suspect", guest.Host)
+		guest.State = ft.ServiceUnknown
+		guest.SetReason(reasons.HostSuspect.With(guest.Host))
 	case ft.StateAlive:
 		return false
 	}
@@ -118,8 +119,8 @@ func (b *publisher) markIfHostUnreachable(guest *ft.GuestStatus) bool {
 // relayAlarms returns one alarm for each host whose relay keeps guests waiting.
 func (b *publisher) relayAlarms() (all []ft.Alarm) {
 	for _, h := range slices.Sorted(maps.Keys(b.blockedByRelay)) {
-		all = append(all, ft.Alarm{Code: ft.AlarmRelay, Host: h, Text: fmt.Sprintf(
-			"the relay on %s is not responding, so the writes of %s are blocked: %s", h, phrase.SomeOf(b.blockedByRelay[h]), restartRelayCommand)})
+		alarm := reasons.RelaySilent.With(h, phrase.SomeOf(b.blockedByRelay[h]))
+		all = append(all, ft.Alarm{Code: ft.AlarmRelay, Host: h, Text: alarm.String()})
 	}
 	return all
 }

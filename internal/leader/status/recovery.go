@@ -26,7 +26,7 @@ func (c *statusBuilder) findRecovery() {
 	case c.status.Leader != nil && !c.assessment.Record().FailoverInProgress() && c.pairStatus.FailureImpact(c.hasSecondary()) == ft.ImpactManual:
 		guest.Recovery = ft.RecoveryManual
 	case c.assessment.PairInView() != nil:
-		guest.RecoveryStatus = c.assessment.Recovery()
+		guest.SetRecovery(c.assessment.Recovery())
 	case !c.hasSecondary(): // without a view there is no verdict
 		guest.Recovery = ft.RecoveryNone
 	default:

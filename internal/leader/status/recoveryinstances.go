@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 )
 
 // judgeRecoveryInstances returns a flaw while a recovery instance runs with the guest's addresses. Clients may then write
@@ -17,8 +17,8 @@ func (c *statusBuilder) judgeRecoveryInstances() finding {
 			if instance.Of == guest.UUID && instance.Running {
 				return finding{
 					flaw:   ft.FlawRecoveryInstance,
-					reason: "it is also running as a recovery instance on the archive " + name,
-					remedy: phrase.ReturnCommands(guest.Name, instance.Name),
+					reason: reasons.RivalOnArchive.With(name),
+					remedy: reasons.KeepOneCopy.With(guest.Name, instance.Name),
 				}
 			}
 		}

@@ -2,10 +2,9 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/allowedhosts"
 	"ftagent/internal/leader/replicas"
 	"ftagent/internal/leader/reported"
@@ -25,46 +24,46 @@ func (c *statusBuilder) findRemedy() {
 	guest, pair := &c.guestStatus, c.pairStatus
 	inView := c.assessment.PairInView()
 	switch noPlace := noPlaceAdvice(c.cluster, inView); {
-	case noPlace != "" && guest.Recovery == "" && pair.Status != ft.PairConflict:
-		guest.Detail = noPlace
+	case !noPlace.IsZero() && guest.Recovery == "" && pair.Status != ft.PairConflict:
+		guest.SetDetail(noPlace)
 	case guest.Recovery != "" || guest.Detail != "": // the guest already has advice
 	case pair.Status == ft.PairConflict:
-		guest.Detail = "ftagent takes no action on it until you resolve the conflict"
+		guest.SetDetail(reasons.AwaitsEndOfConflict.With())
 	case c.stateOf(guest.Host) != ft.StateAlive && c.agentResponds():
-		guest.Detail = fmt.Sprintf("libvirt blocks for up to 40s while it kills a QEMU that hangs; if this lasts longer, check the libvirt daemon on %s", guest.Host)
+		guest.SetDetail(reasons.AwaitsLibvirt.With(guest.Host))
 		guest.Help.Line = doctorCommand
 	case c.stateOf(guest.Host) != ft.StateAlive:
 		guest.Help = ft.Command{Line: "systemctl restart ftagent", On: guest.Host}
 	case c.domain.Health().Hangs && pair.Mechanism.Has(ft.DiskReplica):
-		guest.Detail = "ftagent is waiting for QEMU, and treats the guest as hung after two minutes"
+		guest.SetDetail(reasons.AwaitsHypervisor.With())
 	case !pair.Mechanism.IsMirroredOrCOLO() && (pair.Status == ft.PairUnprotected || guest.Cause != ""):
 		c.adviseOnStandby()
 	case c.standbyIsPaused():
 		guest.Help = virsh("resume", c.replica)
 	case pair.Status == ft.PairUnprotected && c.status.Paused():
-		guest.Detail, guest.Help.Line = "no replica is created while the cluster is paused", "ftctl resume"
+		c.advise(reasons.NoReplicaWhilePaused.With())
 	case pair.Status == ft.PairUnprotected && c.isReprotectedByLeader():
-		guest.Detail = "the resync will start automatically"
+		guest.SetDetail(reasons.ResyncStartsAutomatically.With())
 		guest.Cause = cmp.Or(guest.Cause, c.deadHostJustLeft())
 	case pair.Status == ft.PairUnprotected: // summary.Fill recommends ftctl protect
 	case guest.Cause != "":
-		guest.Detail = "ftagent is about to mark the lost replica as outdated"
+		guest.SetDetail(reasons.OutdatesLostReplica.With())
 	case c.stateOf(guest.Replica) == ft.StateSuspect:
-		guest.Detail = fmt.Sprintf("ftagent is waiting until %s responds again or is declared dead", guest.Replica)
+		guest.SetDetail(reasons.AwaitsSuspectHost.With(guest.Replica))
 	case c.protection.Unready != "":
-		guest.Detail = "fix the problem on " + string(guest.Replica)
-	case pair.Status == ft.PairNonCompliant && c.cluster.State.Repairs[pair.Name].NoHostReason != "": // a rebalance would not find a host either
-		guest.Detail = "uncordon or add a host, or free up capacity on one"
+		guest.SetDetail(reasons.FixReplicaHost.With(guest.Replica))
+	case pair.Status == ft.PairNonCompliant && !c.cluster.State.Repairs[pair.Name].NoHostReason.IsZero(): // a rebalance would not find a host either
+		guest.SetDetail(reasons.ProvideHost.With())
 	case len(pair.DisallowedHosts) > 0 && inView != nil && !allowedhosts.HasHostLeft(&c.cluster.View.Snapshot, inView):
-		guest.Detail = allowedhosts.NoHostAdvice
+		guest.SetDetail(reasons.NoAllowedHostLeft.With())
 	case len(pair.DisallowedHosts) > 0, pair.Status == ft.PairNonCompliant && pair.Short != nil && pair.Short.Shared != "":
 		guest.Help.Line = "ftctl rebalance"
 	case pair.Status == ft.PairNonCompliant:
 		guest.Help.Line = "ftctl rebalance --repair-rules"
 	case guest.IfLost.Impact == ft.ImpactLost && guest.Replica != "":
-		guest.Detail = "ftagent is waiting until its replica is in sync again or is abandoned"
+		guest.SetDetail(reasons.AwaitsReplica.With())
 	case guest.IfLost.Impact == ft.ImpactNoMajority:
-		guest.Detail, guest.Help.Line = c.voterRemedy()
+		c.adviseOnVoters()
 	default:
 		guest.Help.Line = doctorCommand
 	}
@@ -81,7 +80,7 @@ func (c *statusBuilder) isReprotectedByLeader() bool {
 		return false
 	}
 	if repair := state.Repairs[c.pairStatus.Name]; repair.NeedsSecondary {
-		return repair.NoHostReason == ""
+		return repair.NoHostReason.IsZero()
 	}
 	justFailedOver := c.assessment.Record().FailoverInProgress() || c.guestStatus.FailedOver != nil && replicas.NewNeeds(c.cluster).LacksSecondary(view) // a later Step begins the repair
 	return justFailedOver && replicas.NewNeeds(c.cluster).ShouldReplaceSecondary(view)
@@ -94,24 +93,39 @@ func (c *statusBuilder) adviseOnStandby() {
 	for r := range c.assessment.Replicas() {
 		standby = reported.LikelierOf(standby, r.Instance)
 	}
-	pairSetCommand := fmt.Sprintf("ftctl pair set %s --primary %s --secondary HOST/GUEST", text.Shell(guest.Pair), text.Shell(string(guest.Host)+"/"+guest.Name))
 	host := guest.Replica
 	if standby.IsReported() {
 		host = standby.Host.Host
 	}
 	switch {
 	case host == "":
-		guest.Detail = "ftagent does not create standbys: create one, then run " + pairSetCommand
+		guest.SetDetail(reasons.CreateStandby.With(guest.Pair, string(guest.Host)+"/"+guest.Name))
 	case c.stateOf(host) == ft.StateDead:
 		guest.Cause = cmp.Or(guest.Cause, host)
-		guest.Detail = fmt.Sprintf("ftagent does not create standbys, and is waiting for %s; if that host is permanently lost, run %s, then ftctl pair set with a new standby",
-			host, summary.Command("ftctl forget", string(host), ""))
+		guest.SetDetail(reasons.ReplaceLostStandby.With(host))
 	case standby.IsReported() && standby.Guest.State.Active(): // an administrator has paused the standby
 		guest.Help = virsh("resume", standby)
 	case standby.IsReported():
 		guest.Help = virsh("start", standby)
 	}
 }
+
+// advise sets the guest's detail, and recommends the command in it.
+func (c *statusBuilder) advise(detail ft.Reason) {
+	c.guestStatus.SetDetail(detail)
+	c.guestStatus.Help.Line = commandOf(detail)
+}
+
+// commandOf returns the first command that a reason suggests, or an empty string.
+func commandOf(r ft.Reason) string {
+	if lines := r.Commands(); len(lines) > 0 {
+		return lines[0]
+	}
+	return ""
+}
+
+// remedyOf returns the remedy of a reason as a guest's detail. It has no code of its own.
+func remedyOf(r ft.Reason) ft.Reason { return ft.Verbatim(r.Remedy()) }
 
 func virsh(verb string, domain reported.Instance) ft.Command {
 	return ft.Command{Line: summary.Command("virsh "+verb, domain.Guest.Name, ""), On: domain.Host.Host}

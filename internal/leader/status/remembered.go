@@ -1,10 +1,10 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/leader"
 )
@@ -59,7 +59,7 @@ func (b *publisher) countAsDeadIfUnlisted(host ft.HostID) {
 }
 
 func (b *publisher) rememberedStatus(old *uptime.Guest) ft.GuestStatus {
-	if b.cluster.View.Unsettled == "" { // Until then, a leader that has just started may still discover the host.
+	if b.cluster.View.Unsettled.IsZero() { // Until then, a leader that has just started may still discover the host.
 		b.countAsDeadIfUnlisted(old.Host)
 	}
 	guest := ft.GuestStatus{Name: old.Name, UUID: old.ID, Host: old.Host, Protection: ft.ProtectionLevelNone}
@@ -76,7 +76,8 @@ func (b *publisher) rememberedStatus(old *uptime.Guest) ft.GuestStatus {
 			b.recordLoss(&guest)
 		}
 	case !b.markUnpairedIfHostUnreachable(&guest):
-		guest.State, guest.Reason = ft.ServiceUnknown, fmt.Sprintf("its host, %s, has not reported to this leader", old.Host)
+		guest.State = ft.ServiceUnknown
+		guest.SetReason(reasons.HostUnreported.With(old.Host))
 	case guest.State == ft.ServiceDown:
 		b.recordLoss(&guest)
 	}

@@ -1,10 +1,8 @@
 package status
 
 import (
-	"cmp"
-	"fmt"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/rules"
 )
 
@@ -33,17 +31,17 @@ func (b *publisher) recordRules(guests []ft.GuestStatus) {
 
 func (b *publisher) recordMatch(guest *ft.GuestStatus, m rules.Match) {
 	guest.Rule = &ft.RuleProgress{Pattern: m.Rule.Pattern}
-	var reason string
+	var reason ft.Reason
 	switch {
 	case m.Recorded.Stage == ft.RuleExempt:
-		guest.Rule.Stage, reason = ft.RuleExempt, fmt.Sprintf("ftctl unprotect exempted it from %v", m.Rule)
-	case m.LeftOut != "":
-		guest.Rule.Stage, reason = ft.RuleLeftOut, fmt.Sprintf("%v skips it, because %s", m.Rule, m.LeftOut)
+		guest.Rule.Stage, reason = ft.RuleExempt, reasons.ExemptFromRule.With(m.Rule)
+	case !m.LeftOut.IsZero():
+		guest.Rule.Stage, reason = ft.RuleLeftOut, reasons.SkippedByRule.With(m.Rule, m.LeftOut)
 	case m.Recorded.Stage == ft.RuleRefused:
-		guest.Rule.Stage, reason = ft.RuleRefused, fmt.Sprintf("%v cannot protect it; %s", m.Rule, m.Recorded.Why)
-		guest.Detail = cmp.Or(guest.Detail, m.Recorded.Remedy)
+		guest.Rule.Stage, reason = ft.RuleRefused, reasons.RefusedByRule.With(m.Rule, m.Recorded.Why)
+		guest.SetDetail(ft.FirstReason(guest.Explanation.Detail, ft.Verbatim(m.Recorded.Remedy)))
 	default:
-		guest.Rule.Stage, reason = ft.RuleWaiting, fmt.Sprintf("%v will protect it %s", m.Rule, cmp.Or(rules.NewMatcher(b.cluster).WaitsFor(m), "when its turn comes"))
+		guest.Rule.Stage, reason = ft.RuleWaiting, reasons.AwaitsRule.With(m.Rule, ft.FirstReason(rules.NewMatcher(b.cluster).WhyWaits(m), reasons.AwaitsTurnOfRule.With()))
 	}
-	guest.Reason = cmp.Or(guest.Reason, reason) // why a guest is down matters more
+	guest.SetReason(ft.FirstReason(guest.Explanation.Reason, reason)) // why a guest is down matters more
 }

@@ -1,10 +1,8 @@
 package status
 
 import (
-	"fmt"
-
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
-	"ftagent/internal/monitor/summary"
 )
 
 // The source of a switchover gets the metadata of a replica before it gets a replica's definition. If the switchover is interrupted in
@@ -19,14 +17,13 @@ func (c *statusBuilder) describeRunningReplica(running reported.Instance) {
 	guest.Name = running.Guest.Name
 	guest.Host = host
 	guest.Replica = ""
-	guest.Reason = fmt.Sprintf("it was started on %s after an interrupted switchover, and cannot be protected until it is restarted", host)
+	guest.SetReason(reasons.RunsInReplica.With(host))
 	guest.Help = virsh("shutdown", running)
-	failover := summary.Command("ftctl failover", guest.Name, " --to "+string(host))
-	guest.Detail = "shut it down, and then run " + failover
+	guest.SetDetail(reasons.ShutDownAndFailOver.With(guest.Name, host))
 	for _, other := range c.assessment.Record().Ownership.Copies {
 		// The cluster state does not know that this copy is missing the new writes, so an automatic failover could choose it.
 		if other.Host != host && other.IsCurrent() {
-			guest.Detail = "run ftctl pause so that it does not restart from older disks, shut it down, and then run " + failover + " and ftctl resume"
+			guest.SetDetail(reasons.PauseAndFailOver.With(guest.Name, host))
 		}
 	}
 }

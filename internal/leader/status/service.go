@@ -1,15 +1,13 @@
 package status
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
-	"ftagent/internal/monitor/summary"
 )
 
 // This file decides for the status whether a protected guest is serving, and if not, why. It distinguishes a guest that was
@@ -27,14 +25,16 @@ func (c *statusBuilder) findState() {
 	inReplica := c.assessment.RunningReplica()
 	switch {
 	case c.assessment.Record().FailoverInProgress() && f.Off:
-		guest.State, guest.Reason = ft.ServiceOff, fmt.Sprintf("it is off, and is being moved from %s to %s", f.From, f.To)
+		guest.State = ft.ServiceOff
+		guest.SetReason(reasons.MovedWhileOff.With(f.From, f.To))
 	case c.wasHandedToSilentHost():
 		guest.State = ft.ServiceUnknown
-		guest.Reason = fmt.Sprintf("it was switching to %s, which is %v", f.To, c.stateOf(f.To))
-		guest.Detail = fmt.Sprintf("ftagent is waiting until %s responds again, or cannot be running the guest", f.To)
+		guest.SetReason(reasons.SwitchedToSilentHost.With(f.To, c.stateOf(f.To)))
+		guest.SetDetail(reasons.AwaitsSwitchoverTarget.With(f.To))
 	case c.pairStatus.Status == ft.PairConflict, c.assessment.Record().FailoverInProgress() && (f.Switch || f.Planned): // the guest counts as running
 	case c.assessment.Record().FailoverInProgress() && !c.runsOn(f.To):
-		guest.State, guest.Reason = ft.ServiceDown, "it is being failed over"+f.FromText()
+		guest.State = ft.ServiceDown
+		guest.SetReason(failoverInProgress(*f))
 		if c.stateOf(f.From) == ft.StateDead {
 			guest.Cause = f.From
 		}
@@ -43,33 +43,42 @@ func (c *statusBuilder) findState() {
 	// Due means that the guest is about to start with its host.
 	case stoppedOnPurpose && !c.domain.Guest.StartDue && !missingOnLiveHost:
 		guest.State = ft.ServiceOff
-		guest.Reason = fmt.Sprintf("it was %s on %s", stop, guest.Host)
+		guest.SetReason(reasons.StoppedOnPurpose.With(stop, guest.Host))
 		guest.Since = since
 		if (stop == ft.StopPaused || stop == ft.StopSuspended) && c.stateOf(guest.Host) != ft.StateDead {
 			guest.State = ft.ServicePaused
 		}
 		if c.stateOf(guest.Host) == ft.StateDead {
 			guest.Cause = guest.Host
-			guest.Reason += ", which is dead"
+			guest.SetReason(reasons.StoppedOnDeadHost.With(stop, guest.Host))
 		}
 	case guest.Host == "" && c.pairStatus.Primary == nil:
-		guest.State, guest.Reason = ft.ServiceUnknown, cmp.Or(c.protection.Reason, c.pairStatus.Reason)
+		guest.State = ft.ServiceUnknown
+		guest.SetReason(ft.FirstReason(c.protection.Why(), c.pairReason()))
 		if c.pairStatus.Lost == ft.LostBoth {
 			guest.State = ft.ServiceDown
 		}
 	case c.assessment.CountsAsDownWithHost():
 		guest.State, guest.Cause = ft.ServiceDown, guest.Host
-		guest.Reason = fmt.Sprintf("its host, %s, has shut down and may be rebooting", guest.Host)
+		guest.SetReason(reasons.HostShutDown.With(guest.Host))
 	case c.stateOf(guest.Host) != ft.StateAlive:
 		c.findStateOnSilentHost()
 	case missingOnLiveHost && c.pairStatus.Primary == nil: // the guest was deleted, perhaps on purpose, or its host has not reported yet
-		guest.State, guest.Reason = ft.ServiceUnknown, cmp.Or(c.protection.Reason, c.pairStatus.Reason)
+		guest.State = ft.ServiceUnknown
+		guest.SetReason(ft.FirstReason(c.protection.Why(), c.pairReason()))
 		if c.hasVanished() && !stoppedOnPurpose {
 			guest.Cause = guest.Host // That makes the guest's condition critical.
 		}
 	case c.domain.IsReported():
 		c.findStateOnLiveHost(stop, since)
 	}
+}
+
+func failoverInProgress(f ft.Failover) ft.Reason {
+	if f.From == "" {
+		return reasons.BeingFailedOver.With()
+	}
+	return reasons.BeingFailedOverFrom.With(f.From)
 }
 
 // hasVanished reports whether the guest's host no longer has the guest, although nobody was seen to delete it. That is so after a
@@ -118,24 +127,27 @@ func (c *statusBuilder) findStateOnSilentHost() {
 	lostContact := canDetect && health.Protection == ft.ProtectionDegraded
 	switch {
 	case inContact && c.replicaMayLag():
-		guest.State, guest.Detail = ft.ServiceUnknown, "the next report of the replica will show whether the guest is still running"
+		guest.State = ft.ServiceUnknown
+		guest.SetDetail(reasons.AwaitsReplicaReport.With())
 	case inContact:
-		guest.State, guest.Reason = ft.ServiceRunning, c.silenceText()+", but its replica is still in contact with the guest"
+		guest.State = ft.ServiceRunning
+		guest.SetReason(reasons.ReplicaInContact.With(c.silenceText()))
 	case lostContact && guest.State == ft.ServiceUnknown && unreachable:
-		guest.State, guest.Reason = ft.ServiceDown, guest.Reason+", and its replica has lost contact with the guest"
+		guest.State = ft.ServiceDown
+		guest.SetReason(reasons.HostAndGuestSilent.With(guest.Explanation.Reason))
 	}
 }
 
 // silenceText says what does not respond on the guest's host.
-func (c *statusBuilder) silenceText() string {
+func (c *statusBuilder) silenceText() ft.Reason {
 	host := c.guestStatus.Host
 	switch {
 	case !c.agentResponds():
-		return fmt.Sprintf("the agent of %s is not responding", host)
+		return reasons.AgentSilent.With(host)
 	case c.cluster.View.Host(host).Detail != "":
-		return fmt.Sprintf("libvirt on %s is not responding", host)
+		return reasons.LibvirtSilent.With(host)
 	}
-	return fmt.Sprintf("the report of %s is late", host) // The agent may still be waiting for libvirt.
+	return reasons.ReportLate.With(host) // The agent may still be waiting for libvirt.
 }
 
 // agentResponds reports whether the agent on the guest's host takes part in gossip, even if it cannot report its guests.
@@ -164,49 +176,66 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 	case c.domain.Guest.StartDue:
 		c.describeDueStart()
 	case stop == ft.StopFoundOff:
-		guest.Reason, guest.Since = fmt.Sprintf("it was found off on %s, possibly after a power failure or a signal; no shutdown was observed", guest.Host), since
+		guest.SetReason(reasons.FoundOff.With(guest.Host))
+		guest.Since = since
 	case stop == ft.StopCrashedInPause:
-		guest.Reason, guest.Since = fmt.Sprintf("it crashed on %s while it was paused, so it is not restarted", guest.Host), since
+		guest.SetReason(reasons.CrashedWhilePaused.With(guest.Host))
+		guest.Since = since
 	case c.assessment.HasBrokenDown():
 		c.describeBreakdown()
 	case stop == ft.StopCrashed && c.domain.Guest.Breakdown != ft.BreakdownNone:
-		guest.Reason, guest.Since = "it was terminated, because "+c.domain.Guest.Breakdown.Text(guest.Host), since
+		guest.SetReason(reasons.Terminated.With(c.domain.Guest.Breakdown.Text(guest.Host)))
+		guest.Since = since
 	case stop == ft.StopCrashed:
-		guest.Reason, guest.Since = cmp.Or(c.protection.Crashes.Text(guest.Host), fmt.Sprintf("it crashed on %s", guest.Host)), since
+		guest.SetReason(c.crashReason())
+		guest.Since = since
 	case !c.domain.Guest.State.Active():
-		guest.Reason = fmt.Sprintf("it has stopped on %s", guest.Host)
+		guest.SetReason(reasons.StoppedUnexpectedly.With(guest.Host))
 	case health.RelayDown:
-		guest.Reason, guest.Cause = fmt.Sprintf("the relay on %s is not responding, so its writes are blocked", guest.Host), guest.Host
-		guest.Recovery, guest.Help = ft.RecoveryRepair, ft.Command{Line: restartRelayCommand, On: guest.Host}
+		guest.SetReason(reasons.RelayBlocksWrites.With(guest.Host))
+		guest.Cause = guest.Host
+		guest.Recovery, guest.Help = ft.RecoveryRepair, ft.Command{Line: commandOf(guest.Explanation.Reason), On: guest.Host}
 		c.blockedByRelay[guest.Host] = append(c.blockedByRelay[guest.Host], guest.Name)
 	case health.LocalDiskError != "" && c.domain.Guest.State == ft.GuestPaused:
-		guest.Reason = fmt.Sprintf("it is paused, because its disk on %s is not accepting writes (%s)", guest.Host, health.LocalDiskError)
+		guest.SetReason(reasons.PausedByDiskError.With(guest.Host, health.LocalDiskError))
 		guest.Recovery = ft.RecoveryRepair
-		guest.Detail = "repair that disk or free up space first"
+		guest.SetDetail(reasons.RepairDiskFirst.With())
 		guest.Help = virsh("resume", c.domain)
 	case health.Paused && c.isStarting(): // The guest is not down, even if the start costs it a replica.
 		if c.protection.State != ft.ProtectionProtected {
-			guest.Reason = "it has just been started, and waits until its replica is attached or outdated"
+			guest.SetReason(reasons.StartAwaitsReplica.With())
 		}
 		return
 	case c.domain.Guest.State == ft.GuestPaused && c.isAttachingSlowly():
-		guest.Reason, guest.Recovery = "it has been started, and waits for its replica to be attached", ft.RecoveryAutomatic
+		guest.SetReason(reasons.StartAwaitsSlowReplica.With())
+		guest.Recovery = ft.RecoveryAutomatic
 	case health.Paused && !pauseIsExpected():
-		guest.Reason, guest.Recovery = fmt.Sprintf("the agent of %s has paused it", guest.Host), ft.RecoveryBlocked
-		guest.Detail = cmp.Or(c.protection.Reason, "it will resume when the leader confirms that it may run")
+		guest.SetReason(reasons.PausedByAgent.With(guest.Host))
+		guest.Recovery = ft.RecoveryBlocked
+		guest.SetDetail(ft.FirstReason(c.protection.Why(), reasons.ResumesWhenConfirmed.With()))
 	default:
 		return
 	}
 	guest.State = ft.ServiceDown
 }
 
+// crashReason says that the guest has crashed, and what the leader does about it if that is decided.
+func (c *statusBuilder) crashReason() ft.Reason {
+	if crash := c.protection.Crashes.Text(c.guestStatus.Host); crash != "" {
+		return reasons.ProcessCrashed.With(crash)
+	}
+	return reasons.Crashed.With(c.guestStatus.Host)
+}
+
 // describeDueStart says whether a guest that should start with its host is going to.
 func (c *statusBuilder) describeDueStart() {
 	guest, a := &c.guestStatus, c.assessment
-	guest.Reason, guest.Recovery = fmt.Sprintf("it has not started since %s booted", guest.Host), ft.RecoveryAutomatic
+	guest.SetReason(reasons.NotStartedSinceBoot.With(guest.Host))
+	guest.Recovery = ft.RecoveryAutomatic
 	holder := ft.LeaseHolder{Host: guest.Host, UUID: c.domain.Guest.UUID}
 	if rival := assess.ServedElsewhere(c.cluster.View, a.Record().Ownership, holder); rival != "" {
-		guest.Recovery, guest.Detail = ft.RecoveryBlocked, fmt.Sprintf("it is running on %s", rival)
+		guest.Recovery = ft.RecoveryBlocked
+		guest.SetDetail(reasons.RunsElsewhere.With(rival))
 	}
 }
 
@@ -218,20 +247,20 @@ func (c *statusBuilder) isAttachingSlowly() bool {
 	return isUndecided && c.pairStatus.Mechanism.Has(ft.DiskReplica) && c.domain.StoredState().HasReplica()
 }
 
-const restartRelayCommand = "systemctl restart ftagent-relay"
-
 // findOutdating adds to the status of a shut-off guest whether a change to the guest has outdated its replica, and how it will
 // get another.
 func (c *statusBuilder) findOutdating() {
 	guest := &c.guestStatus
 	if s := c.domain.Metadata().Suspended; len(c.pairStatus.Secondaries) == 0 && s != nil && s.Why != "" {
-		guest.Reason += "; its replica is outdated: " + s.Why
+		guest.AddReason(reasons.OutdatedWhileOff.With(s.Why))
 		if c.pairStatus.Off == nil && !c.isHostLost(guest.Host) {
-			guest.Detail, guest.Help = "at its next start its disks will be compared, and it will be protected again", virshStart(c.domain)
+			guest.SetDetail(reasons.ComparedAtNextStart.With())
+			guest.Help = virshStart(c.domain)
 		}
 	}
 	if c.pairStatus.Off != nil {
-		guest.Sync, guest.Detail = c.syncProgress(), c.cluster.State.Repairs[c.pairStatus.Name].WaitReason
+		guest.Sync = c.syncProgress()
+		guest.SetDetail(c.cluster.State.Repairs[c.pairStatus.Name].WaitReason)
 	}
 }
 
@@ -245,7 +274,7 @@ func (c *statusBuilder) offerStartOfStoppedGuest() {
 	for _, offer := range c.cluster.State.Offers {
 		if f := offer.Failover; f.Pair == guest.Pair {
 			c.dropAlarm(ft.AlarmFailover, f.From)
-			guest.Detail = fmt.Sprintf("to start it on %s, run %s", f.To, summary.Command("ftctl failover", guest.Called(), " --force"))
+			guest.SetDetail(reasons.MayStartElsewhere.With(f.To, guest.Called()))
 		}
 	}
 }

@@ -1,12 +1,10 @@
 package status
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/planner"
 )
 
@@ -16,16 +14,16 @@ import (
 func (c *statusBuilder) judgeSet() (f finding) {
 	switch {
 	case !slices.ContainsFunc(c.protection.Replicas, c.isUsefulReplica):
-		f = finding{flaw: ft.FlawPlacement, reason: fmt.Sprintf("no replica in sync is known to be outside the fault domain of %s", c.guestStatus.Host)}
+		f = finding{flaw: ft.FlawPlacement, reason: reasons.NoReplicaApart.With(c.guestStatus.Host)}
 	case c.pairStatus.Status == ft.PairNonCompliant: // the placement violates a rule
-		f = finding{flaw: ft.FlawPlacement, reason: c.pairStatus.Reason}
+		f = finding{flaw: ft.FlawPlacement, reason: c.pairReason()}
 	default:
 		f = c.judgeTakeover()
 	}
 	if inSync := ft.CountInSync(c.protection.Replicas); inSync < c.protection.Wanted {
-		f.reason = leader.JoinReasons(c.shortfallText(inSync), f.reason)
-	} else if _, crowded := c.cluster.State.CrowdedSince[c.pairStatus.Name]; crowded && f.reason == "" {
-		f.reason = "two of its hosts share a fault domain, and could be farther apart; see ftctl rebalance"
+		f.reason = ft.JoinReasons("; ", c.shortfallText(inSync), f.reason)
+	} else if _, crowded := c.cluster.State.CrowdedSince[c.pairStatus.Name]; crowded && f.reason.IsZero() {
+		f.reason = reasons.ReplicasCrowded.With()
 	}
 	return f
 }
@@ -40,13 +38,13 @@ func (c *statusBuilder) isUsefulReplica(r ft.ReplicaStatus) bool {
 }
 
 // shortfallText describes how many of its replicas the guest has, and what is wrong with the next one.
-func (c *statusBuilder) shortfallText(inSync int) string {
-	count, why := fmt.Sprintf("%d of %d replicas", inSync, c.protection.Wanted), c.cluster.State.Repairs[c.pairStatus.Name].WaitReason
+func (c *statusBuilder) shortfallText(inSync int) ft.Reason {
+	why := c.cluster.State.Repairs[c.pairStatus.Name].WaitReason
 	if inSync < len(c.protection.Replicas) { // the replicas that are in sync come first
-		why = c.protection.Replicas[inSync].Reason
+		why = c.protection.Replicas[inSync].Why
 	}
-	if why == "" {
-		return count
+	if parts := why.ArgumentsOf(reasons.NoHostForNextReplica); parts != nil && parts[0] == inSync && parts[1] == c.protection.Wanted {
+		why = reasons.NextReplicaUnplaced.With(parts[2]) // The planner's reason would repeat the count.
 	}
-	return count + "; " + strings.TrimPrefix(why, "it has "+count+", and ") // The planner's reason repeats the count.
+	return ft.JoinReasons("; ", reasons.TooFewReplicas.With(inSync, c.protection.Wanted), why)
 }

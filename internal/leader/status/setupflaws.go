@@ -1,11 +1,10 @@
 package status
 
 import (
-	"fmt"
 	"strings"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
 )
@@ -14,12 +13,15 @@ import (
 // hosts or the cluster are set up. This file finds such flaws. They change only the guest's status: the protection of its pair
 // stays "protected", so the guest keeps its replicas and its failover, and holds up no plan, drain or maintenance.
 
-// setupFlaw describes one flaw of a guest's setup. Its reason is empty if the guest does not have the flaw.
+// setupFlaw describes one flaw of a guest's setup. Its reason is zero if the guest does not have the flaw.
 type setupFlaw struct {
-	reason  string
-	remedy  string
+	reason  ft.Reason
+	remedy  ft.Reason
 	command ft.Command // command is zero if no single command removes the flaw.
 }
+
+// flawOf returns the flaw for a reason that has a remedy.
+func flawOf(reason ft.Reason) setupFlaw { return setupFlaw{reason: reason, remedy: remedyOf(reason)} }
 
 // judgeSetup returns the first flaw of the guest's setup with its remedy, and the reasons of all of them.
 func (c *statusBuilder) judgeSetup() (first finding) {
@@ -35,25 +37,23 @@ func (c *statusBuilder) judgeSetup() (first finding) {
 		{ft.FlawLibvirtHook, c.libvirtHookFlaw()},
 		{ft.FlawTransient, c.transientFlaw()},
 	} {
-		if first.flaw == "" && found.reason != "" {
+		if first.flaw == "" && !found.reason.IsZero() {
 			first = finding{flaw: found.kind, remedy: found.remedy, command: found.command}
 		}
-		first.reason = leader.JoinReasons(first.reason, found.reason)
+		first.reason = ft.JoinReasons("; ", first.reason, found.reason)
 	}
 	return first
 }
 
 // deviceFlaw says which device of the guest, or which data, a failover would not bring along.
-func (c *statusBuilder) deviceFlaw() (f setupFlaw) {
+func (c *statusBuilder) deviceFlaw() setupFlaw {
 	switch {
 	case c.domain.Guest.Unfit != "":
-		f.reason = c.domain.Guest.Unfit
-		f.remedy = "remove or replace that part of its definition; until then, a failover may lose its data or fail to start the guest"
+		return flawOf(reasons.DeviceUnsupported.With(c.domain.Guest.Unfit))
 	case len(c.protection.LeftOut) > 0:
-		f.reason = "a failover would leave out its " + ft.NameDisks(c.protection.LeftOut)
-		f.remedy = "its replica is about to get the new definition; if this lasts, repeat virsh attach-disk with --config"
+		return flawOf(reasons.DisksLeftOut.With(ft.NameDisks(c.protection.LeftOut)))
 	}
-	return f
+	return setupFlaw{}
 }
 
 // withUnfitDeviceBlamed puts an unsupported device first in the finding about a replica that is not ready, because the device may be
@@ -63,50 +63,48 @@ func (c *statusBuilder) withUnfitDeviceBlamed(f finding) finding {
 	if unfit == "" {
 		return f
 	}
-	if !strings.Contains(f.reason, unfit) {
-		f.reason = leader.JoinReasons(unfit, f.reason)
+	device := c.deviceFlaw()
+	if !strings.Contains(f.reason.String(), unfit) { // The host may have quoted the same words in a refusal.
+		f.reason = ft.JoinReasons("; ", device.reason, f.reason)
 	}
-	f.remedy = c.deviceFlaw().remedy
+	f.remedy = device.remedy
 	f.correctsPair = true
 	return f
 }
 
 // operatorFlaw says why the guest's failover would wait for a person. It is no flaw that the operator has chosen to confirm failovers.
 func (c *statusBuilder) operatorFlaw() (f setupFlaw) {
-	const setUpFencing = `set up a fence device and failover.fence; see "Fencing" in man 7 ftagent`
 	guest, terms := &c.guestStatus, c.status.Failover
 	if terms == nil || terms.WaitsForOperator() {
 		return f
 	}
 	switch restored := assess.WhyNoAutomaticStart(&c.cluster.State.Ledger, guest.UUID); {
-	case restored != "":
-		f.reason, f.remedy = restored, "remove its recovery instance there"
+	case !restored.IsZero():
+		f = setupFlaw{reason: restored, remedy: reasons.RemoveRecoveryInstance.With()}
 	case !guest.IfLost.Confirm:
 		return f
 	case terms.Mode != "auto":
-		f.reason, f.command.Line = "failover.mode is "+terms.Mode, "ftctl config set failover.mode auto"
-		f.remedy = "turn automatic failovers on"
+		f = setupFlaw{reason: reasons.FailoverModeNotAuto.With(terms.Mode), remedy: reasons.TurnOnAutomaticFailovers.With()}
+		f.command.Line = commandOf(f.remedy)
 	case c.status.Paused():
-		f.reason, f.command.Line = "the cluster is paused", "ftctl resume"
-		f.remedy = "end the pause"
+		f = setupFlaw{reason: reasons.ClusterIsPaused.With(), remedy: reasons.EndThePause.With()}
+		f.command.Line = commandOf(f.remedy)
 	case !c.pairStatus.Mechanism.IsMirroredOrCOLO():
-		f.reason, f.remedy = "no fence device powers off a lost host", setUpFencing
+		f = flawOf(reasons.NoFenceDevice.With())
 	case reported.OnSharedStorage(c.domain.Guest):
-		f.reason, f.remedy = fmt.Sprintf("it has shared disks and %s has no fence device", guest.Host), setUpFencing
+		f = flawOf(reasons.SharedDisksWithoutFence.With(guest.Host))
 	default:
-		f.reason = fmt.Sprintf("%s has neither a watchdog nor a fence device", guest.Host)
-		f.remedy = `set up one of them; see "Use a watchdog" in man 7 ftagent`
+		f = flawOf(reasons.NoWatchdogOrFence.With(guest.Host))
 	}
-	f.reason += ", so its failover would wait for an operator"
+	f.reason = reasons.FailoverNeedsOperator.With(f.reason)
 	return f
 }
 
 // transientFlaw says that the guest survives the loss of its host, but not that of its process. libvirt deletes a transient guest
 // together with its process, so its host can neither report a crash nor end a hang.
-func (c *statusBuilder) transientFlaw() (f setupFlaw) {
+func (c *statusBuilder) transientFlaw() setupFlaw {
 	if c.domain.Guest.Transient {
-		f.reason = "it is transient, so it would stay down if its QEMU crashed or hung"
-		f.remedy = fmt.Sprintf("run virsh define on %s with the XML file from which the guest was created", c.guestStatus.Host)
+		return flawOf(reasons.TransientStaysDown.With(c.guestStatus.Host))
 	}
-	return f
+	return setupFlaw{}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 )
 
@@ -13,7 +14,7 @@ func PublishFromPairs(s *ft.Status) {
 	s.CountInstances()
 	Publish(s, time.Time{}, leader.State{}, &ft.View{})
 	count := s.GuestCount
-	count.Partial = "this snapshot has only the protected guests"
+	count.Partial = reasons.SnapshotIsPartial.With().String()
 	others := 0
 	for i := range s.Hosts {
 		if h := &s.Hosts[i]; h.Others != nil {

@@ -1,11 +1,10 @@
 package status
 
 import (
-	"fmt"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/monitor/summary"
@@ -27,31 +26,31 @@ func (c *statusBuilder) countCopies() {
 	}
 	guest.Copies = []ft.HostID{}
 	if c.domain.Guest.Off != nil && c.domain.Guest.Unready != "" {
-		guest.Reason += fmt.Sprintf("; on %s, %s", record.PrimaryHost, c.domain.Guest.Unready)
+		guest.AddReason(reasons.CopyUnready.With(record.PrimaryHost, c.domain.Guest.Unready))
 	} else if c.domain.Guest.ImageMissing {
-		guest.Reason += fmt.Sprintf("; on %s, one of its images does not exist", record.PrimaryHost)
+		guest.AddReason(reasons.OwnImageMissing.With(record.PrimaryHost))
 	} else if !c.isHostLost(record.PrimaryHost) && !record.Diskless() {
 		guest.Copies = append(guest.Copies, record.PrimaryHost)
 	}
 	for _, host := range record.HostsWith(ownership.Current, ownership.MaybePrimary) {
 		if why := c.whyUnready(host); why != "" {
-			guest.Reason += fmt.Sprintf("; on %s, %s", host, why)
+			guest.AddReason(reasons.CopyUnready.With(host, why))
 		} else if c.keepsReplica(host) {
 			guest.Copies = append(guest.Copies, host)
 		}
 	}
 	if c.protection.DefinitionChanges != "" {
-		guest.Reason += "; " + c.protection.DefinitionChanges
+		guest.AddReason(c.protection.WhyChanged)
 	}
 	if guest.Replica != "" && c.isHostLost(guest.Replica) && len(guest.Replicas) == 0 {
-		guest.Reason += fmt.Sprintf("; the host of its replica, %s, is dead", guest.Replica)
+		guest.AddReason(reasons.ReplicaHostDead.With(guest.Replica))
 		guest.Replica = ""
 	}
 	if summary.LacksCopy(guest) {
-		guest.Reason += "; " + currentCopiesText(guest.Copies)
+		guest.AddReason(currentCopiesText(guest.Copies))
 	}
 	if guest.Sync != nil {
-		guest.Detail = fmt.Sprintf("its new replica has %d %% of its disks", guest.Sync.Percent)
+		guest.SetDetail(reasons.CopyProgress.With(guest.Sync.Percent))
 	}
 }
 
@@ -94,12 +93,12 @@ func (c *statusBuilder) keepsReplica(host ft.HostID) bool {
 	return justSwitched || !reported.IsReporting(c.cluster.View.Host(host))
 }
 
-func currentCopiesText(hosts []ft.HostID) string {
+func currentCopiesText(hosts []ft.HostID) ft.Reason {
 	switch len(hosts) {
 	case 0:
-		return "no live host has its current data"
+		return reasons.NoCurrentCopy.With()
 	case 1:
-		return fmt.Sprintf("its only current copy is on %s", hosts[0])
+		return reasons.OneCurrentCopy.With(hosts[0])
 	}
-	return "its only current copies are on " + phrase.SomeHosts(hosts)
+	return reasons.FewCurrentCopies.With(phrase.SomeHosts(hosts))
 }

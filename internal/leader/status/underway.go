@@ -2,12 +2,11 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -25,20 +24,20 @@ func (c *statusBuilder) recordUnderWay() {
 	switch {
 	case !c.pairStatus.Mechanism.Has(ft.DiskReplica):
 	case isDegraded && c.assessment.Record().FailoverInProgress() && f.Switch:
-		guest.Reason = summary.SwitchingTo + string(f.To) + "; " + guest.Reason
+		guest.SetReason(ft.JoinReasons("; ", reasons.SwitchingOver.With(f.To), guest.Explanation.Reason))
 	case isDegraded && isCreatingReplica && c.healthLags():
 		guest.Protection = ft.ProtectionLevelSyncing
-		guest.Reason = "its host has not confirmed the new replica yet"
-		guest.Detail = ""
+		guest.SetReason(reasons.NewReplicaUnconfirmed.With())
+		guest.SetDetail(ft.Reason{})
 		guest.Help = ft.Command{}
 	case isDegraded && c.resumesAfterBackup() && c.lastFailure(run) == "":
 		guest.Protection = ft.ProtectionLevelSyncing
-		guest.Reason = "its backup has finished, and its resync is starting"
-		guest.Detail = ""
+		guest.SetReason(reasons.ResyncAfterBackup.With())
+		guest.SetDetail(ft.Reason{})
 		guest.Help = ft.Command{}
 	case guest.Protection == ft.ProtectionLevelSyncing, isDegraded && len(c.pairStatus.Secondaries) == 0:
-		if why := c.lastFailure(run); !c.protection.Uncompared && !mentionsFailure(guest.Reason, why, m.To) {
-			guest.Reason += ". The last attempt failed: " + why
+		if why := c.lastFailure(run); why != "" && !c.protection.Uncompared && !mentionsFailure(guest.Explanation.Reason) {
+			guest.SetReason(reasons.LastAttemptFailed.With(guest.Explanation.Reason, why))
 		}
 	case guest.IsReplicated():
 		c.recordHarmlessWork(m, run)
@@ -51,23 +50,24 @@ func (c *statusBuilder) recordHarmlessWork(m ft.Move, run ft.MoveRun) {
 	var help ft.Command
 	switch {
 	case c.domain.Guest.Saving:
-		guest.Detail = "libvirt has paused it to save its memory"
+		guest.SetDetail(reasons.SavingMemory.With())
 	case c.assessment.Record().FailoverInProgress() && f.Switch, c.assessment.IsSwappingRoles():
-		guest.SwitchingTo, guest.Detail = f.To, summary.SwitchingTo+string(f.To)
+		guest.SwitchingTo = f.To
+		guest.SetDetail(reasons.SwitchingOver.With(f.To))
 	case run.Phase == ft.MoveIntent && m.From != "" && m.Destination() != "":
-		guest.Detail = fmt.Sprintf("its replica is moving from %s to %s", m.From, m.To)
+		guest.SetDetail(reasons.ReplicaMoving.With(m.From, m.To))
 	case c.awaitsSwitchover(m, run):
-		guest.Detail = fmt.Sprintf("its disks have been copied to %s, but it has not been switched over yet", m.To)
-		help.Line = summary.Command("ftctl switch", guest.Name, " --to "+string(m.To))
+		guest.SetDetail(reasons.AwaitsSwitchover.With(m.To, guest.Name))
+		help.Line = commandOf(guest.Explanation.Detail)
 	default:
 		return
 	}
 	guest.Help = help
 }
 
-// mentionsFailure reports whether a reason already says why an attempt on a host has failed.
-func mentionsFailure(reason, why string, host ft.HostID) bool {
-	return strings.Contains(reason, strings.TrimPrefix(why, "on "+string(host)+", "))
+// mentionsFailure reports whether a reason already says why the attempt to create a replica has failed.
+func mentionsFailure(reason ft.Reason) bool {
+	return reason.Has(reasons.ReplicaNotCreated) || reason.Has(reasons.FirstReplicaNotCreated)
 }
 
 // healthLags reports whether the health that the guest's host reports is from before the guest got its replica.
@@ -86,7 +86,7 @@ func (c *statusBuilder) resumesAfterBackup() bool {
 	if !backupEnded || c.guestStatus.Cause != "" || c.pairStatus.Status != ft.PairUnprotected {
 		return false
 	}
-	return repair.WaitReason == "" && c.cluster.State.HoldReason == "" || repair.ResyncsTo != ""
+	return repair.WaitReason.IsZero() && c.cluster.State.HoldReason.IsZero() || repair.ResyncsTo != ""
 }
 
 // lastMove returns the guest's last started move in the newest run, or zero values if there is none.

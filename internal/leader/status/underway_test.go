@@ -1,12 +1,20 @@
 package status
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
+)
 
 func TestAFailureIsNotMentionedTwice(t *testing.T) {
-	const reason = "its replica could not be created on host-a; there is no network inner; the leader will retry at 22:00:02"
-	for why, want := range map[string]bool{"on host-a, there is no network inner": true, "on host-a, the pool is full": false} {
-		if got := mentionsFailure(reason, why, "host-a"); got != want {
-			t.Errorf("%q: got %v, want %v", why, got, want)
-		}
+	failure := reasons.ReplicaNotCreated.With("host-a", "there is no network inner")
+	retried := ft.JoinReasons("; ", reasons.NoReplica.With("replica"), reasons.RepairRetried.With(failure, time.Time{}))
+	if !mentionsFailure(retried) {
+		t.Errorf("%q does not count as mentioning the failure", retried)
+	}
+	if next := reasons.ResyncsNext.With("host-a"); mentionsFailure(next) {
+		t.Errorf("%q counts as mentioning a failure", next)
 	}
 }

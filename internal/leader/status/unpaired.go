@@ -2,10 +2,10 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/hostloss"
@@ -24,7 +24,8 @@ func (b *publisher) markUnpairedIfHostUnreachable(guest *ft.GuestStatus) bool {
 	switch {
 	case guest.State != ft.ServiceDown:
 	case hasLostOnlyAgent(b.cluster, guest.Host):
-		guest.State, guest.Reason = ft.ServiceUnknown, fmt.Sprintf("the agent of %s is not responding, but the guest may still be running", guest.Host)
+		guest.State = ft.ServiceUnknown
+		guest.SetReason(reasons.OnlyAgentSilent.With(guest.Host))
 	default:
 		guest.Recovery = ft.RecoveryNone
 	}
@@ -33,7 +34,8 @@ func (b *publisher) markUnpairedIfHostUnreachable(guest *ft.GuestStatus) bool {
 
 // markCrashed marks a guest that is in no pair as down after a crash.
 func markCrashed(guest *ft.GuestStatus, domain reported.Instance) {
-	guest.State, guest.Reason = ft.ServiceDown, fmt.Sprintf("it crashed on %s", guest.Host)
+	guest.State = ft.ServiceDown
+	guest.SetReason(reasons.Crashed.With(guest.Host))
 	guest.Recovery, guest.Help = ft.RecoveryRepair, virshStart(domain)
 }
 
@@ -57,14 +59,16 @@ func (b *publisher) groupMemberStatuses() (all []ft.GuestStatus) {
 			guest := ft.GuestStatus{Name: m.Domain, UUID: m.UUID, Host: m.Host, Kind: kindGroup, Group: group.Name, State: ft.ServiceRunning, Protection: ft.ProtectionLevelProtected}
 			switch domain := reported.Find(b.byUUID[m.UUID], m.Instance); {
 			case m.Host == "":
-				guest.State, guest.Reason = ft.ServiceUnknown, m.Why
+				guest.State = ft.ServiceUnknown
+				guest.SetReason(ft.Verbatim(m.Why))
 			case b.markUnpairedIfHostUnreachable(&guest):
 			case domain.Crashed():
 				markCrashed(&guest, domain)
 			case domain.Guest.State == ft.GuestPaused:
 				guest.State = ft.ServicePaused
 			case !m.Runs:
-				guest.State, guest.Reason = ft.ServiceOff, m.Why
+				guest.State = ft.ServiceOff
+				guest.SetReason(ft.Verbatim(m.Why))
 				guest.Autostart = bootsWithHost(domain)
 			case group.Running > group.Keep: // the group can lose this member and still have as many as it needs
 				guest.IfLost.Impact = ft.ImpactGroup
@@ -87,10 +91,10 @@ func setMemberProtection(guest *ft.GuestStatus, group *ft.GroupStatus) {
 	if summary.DisplayStateOf(guest) != summary.Degraded {
 		return
 	}
-	guest.Reason = fmt.Sprintf("group %s is %v: %s", group.Name, group.Status, group.Reason)
+	guest.SetReason(reasons.GroupDegraded.With(group.Name, group.Status, group.Reason))
 	switch {
 	case group.Running < len(group.Members):
-		guest.Detail = "start the members that are not running: ftagent does not start them"
+		guest.SetDetail(reasons.StartGroupMembers.With())
 	case group.Status == ft.PairNonCompliant:
 		guest.Help.Line = "ftctl rebalance"
 	default:

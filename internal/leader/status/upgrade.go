@@ -2,6 +2,7 @@ package status
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -10,7 +11,7 @@ func UnsupportedAlarms(v *ft.View) (alarms []ft.Alarm) {
 	for i := range v.Hosts {
 		if h := &v.Hosts[i]; h.Unsupported && h.State != ft.StateDead {
 			fault := wire.Unsupported(h.Host)
-			alarms = append(alarms, ft.Alarm{Code: ft.AlarmVersion, Host: h.Host, Text: fault.Text + "; upgrade it"})
+			alarms = append(alarms, ft.Alarm{Code: ft.AlarmVersion, Host: h.Host, Text: reasons.AgentUnsupported.With(fault.Text).String()})
 		}
 	}
 	return alarms
