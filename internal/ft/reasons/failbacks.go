@@ -14,7 +14,6 @@ var (
 	FailbackAwaitsFailover   = note("failback-awaits-failover", "it is being failed over to {host}")
 	FailbackSwitching        = note("failback-switching", "it is moving to {host}")
 	FailbackCopying          = note("failback-copying", "its disks are being copied to {host}")
-	FailbackUnprotected      = note("failback-unprotected", "it is not protected")
 	ArrivedUnprotected       = note("arrived-unprotected", "it is on {host}, but is not protected")
 	FailbackAwaitsReplicas   = note("failback-awaits-replicas", "it is waiting for its other replicas")
 	FailbackAwaitsComparison = note("failback-awaits-comparison", "its replica is being compared")
@@ -40,7 +39,6 @@ var (
 // Why a guest cannot return to its preferred host.
 var (
 	FailbackWouldOverwrite  = refusal("failback-would-overwrite", "only `ftctl failback {guest}` overwrites its stale copy on {host}; {why}")
-	FailbackNeedsMemory     = refusal("failback-needs-memory", "{host} is {size} of memory short to run it")
 	FailbackNotAllowed      = refusal("failback-not-allowed", "{host} is not among its allowed hosts; to prefer its current host, run `ftctl protect {guest} --prefer ''`")
 	FailbackDiskFailed      = refusal("failback-disk-failed", "its disk on {host} has failed; repair the disk, and run `ftctl discard {guest} {host}`")
 	FailbackLeavesSnapshots = refusal("failback-leaves-snapshots",

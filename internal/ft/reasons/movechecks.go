@@ -12,18 +12,13 @@ var (
 // What has happened to a guest since its move was planned.
 var (
 	LeftGroup            = refusal("left-group", "{guest} is no longer in group {group}")
-	NoLongerProtected    = refusal("no-longer-protected", "{guest} is no longer protected")
 	ProtectedSincePlan   = refusal("protected-since-plan", "{guest} is protected now")
-	ProtectionWasEnded   = note("protection-was-ended", "its protection was ended")
-	MoveInConflict       = refusal("move-in-conflict", "{guest} is in conflict, because {why}")
 	MovedSincePlan       = refusal("moved-since-plan", "{guest} has moved since the plan was made")
 	StoppedSincePlan     = refusal("stopped-since-plan", "{guest} was stopped after the plan was made")
 	HasSecondaryAlready  = refusal("has-secondary-already", "{guest} already has a {replica}, on {host}")
 	NoSecondaryToMove    = refusal("no-secondary-to-move", "{guest} has no running {replica}")
 	NotWherePlanned      = refusal("not-where-planned", "{guest} is on {host}, not on {source} as planned")
-	PrimaryOnNoHost      = refusal("primary-on-no-host", "{guest} was not found on any host")
 	PinnedSincePlan      = refusal("pinned-since-plan", "{guest} is pinned")
-	MoveHostNotAlive     = refusal("move-host-not-alive", "{host}, where {guest} runs, is {state}")
 	GuestOrSourceGone    = refusal("guest-or-source-gone", "{guest} or {host} no longer exists")
 	NotRunningOnSource   = refusal("not-running-on-source", "{guest} is not running on {host}")
 	NoLongerPrimary      = refusal("no-longer-primary", "{guest} on {host} is no longer the primary of {pair}")

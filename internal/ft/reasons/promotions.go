@@ -1,11 +1,5 @@
 package reasons
 
-// Why a failover begins.
-var (
-	FailoverHostLost = note("failover-host-lost", "{host} is lost")
-	StoppedOnOldHost = note("stopped-on-old-host", "it has stopped on {host}")
-)
-
 // Why a failover is given up.
 var (
 	TargetLostToo           = note("target-lost-too", "{host} is lost, too")
@@ -16,7 +10,6 @@ var (
 	TargetHasWithdrawn      = note("target-has-withdrawn", "{host} has withdrawn from the failover")
 	UndefinedOnTarget       = note("undefined-on-target", "the guest is no longer defined on {host}")
 	RunsOnThirdHost         = note("runs-on-third-host", "the guest is running on {host}")
-	DeletedDuringFailover   = note("deleted-during-failover", "it was deleted on {host}")
 	DrillPauseTimedOut      = note("drill-pause-timed-out", "{host} did not pause its guest within {duration}")
 	PromotionTimedOut       = note("promotion-timed-out", "{host} has not reported a result within {duration}")
 	RestoredInstead         = note("restored-instead", "the guest is restored from the archive instead")
@@ -53,7 +46,7 @@ var (
 	AfterTheWait         = note("after-the-wait", "then {next_steps}")
 	OtherHostsWillStart  = note("other-hosts-will-start", "other hosts will start {guests}")
 	StartsAfterPause     = note("starts-after-pause", "other hosts will start {guests} when the pause is over: {why}")
-	OperatorCanStart     = note("operator-can-start", "ftctl failover can start {guests} elsewhere")
+	OperatorCanStart     = note("operator-can-start", "`ftctl failover` can start {guests} elsewhere")
 	AwaitsKnownOff       = note("awaits-known-off", "{guests} only when it is known to be off")
 )
 

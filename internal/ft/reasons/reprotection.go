@@ -28,13 +28,17 @@ var (
 
 // Why the standing rules skip a guest whose name matches.
 var (
-	ExemptedByUnprotect = note("exempted-by-unprotect", "it was exempted by ftctl unprotect")
+	ExemptedByUnprotect = note("exempted-by-unprotect", "it was exempted by `ftctl unprotect`")
 	ExemptedByPattern   = note("exempted-by-pattern", "its name matches an exemption (see `ftctl export`)")
 	RuleSkipsIgnored    = note("rule-skips-ignored", "it is listed in protect.ignore")
 	RuleSkipsMember     = note("rule-skips-member", "it is a member of a group")
 	RuleSkipsOwnGuest   = note("rule-skips-own-guest", "its name marks it as one of ftagent's own")
-	RuleSkipsTransient  = note("rule-skips-transient", "it is transient")
 	NotSeenRunning      = note("not-seen-running", "it has not been seen running")
+)
+
+// Why a standing rule cannot protect a guest.
+var (
+	RuleFindsNoHost = refusal("rule-finds-no-host", "{why}", "{remedy}")
 )
 
 // What a standing rule waits for.

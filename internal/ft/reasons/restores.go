@@ -30,7 +30,6 @@ var (
 // Why a restore may not create a guest.
 var (
 	RestoreMayDuplicate = refusal("restore-may-duplicate", "another host may have {guest}, because {why}")
-	CopyHostsSilent     = refusal("copy-hosts-silent", "{hosts} is not reporting its guests")
 	RestoreHostsMayRun  = refusal("restore-hosts-may-run", "{guest} was not restored, because {hosts} may only be cut off, and the guest may still be running there",
 		"if a host is permanently lost, run {commands}; or make sure that each is off, and add --force")
 	RestoreMeetsNamesake = refusal("restore-meets-namesake", "{guest} cannot be restored on {host}, which has a copy of another guest with that name", removeCopyInTheWay)
@@ -47,7 +46,7 @@ var (
 // Why a restored copy is not removed.
 var (
 	RemovalHostSilent  = refusal("removal-host-silent", "{guest} was not removed, because {host} is not reporting its guests")
-	RemovalNotACopy    = refusal("removal-not-a-copy", "{guest} was not removed, because it is not a copy that ftctl restore has made")
+	RemovalNotACopy    = refusal("removal-not-a-copy", "{guest} was not removed, because it is not a copy that `ftctl restore` has made")
 	RemovalOfProtected = refusal("removal-of-protected", "{guest} was not removed, because it is protected", "first run `ftctl unprotect {guest}`")
 )
 
@@ -58,7 +57,7 @@ var (
 	RollbackFetching = refusal("rollback-fetching", "the rollback of {guest} to {source} is in progress on {host}",
 		"wait until it has finished, or run `ftctl restore {guest} --cancel`")
 	RollbackPartlyWritten = refusal("rollback-partly-written", "the rollback of {guest} to {source} has written only a part of its disks on {host}",
-		"repeat ftctl restore to finish it")
+		"repeat `ftctl restore` to finish it")
 	RollbackAwaitsMembers = refusal("rollback-awaits-members", "the rollback of {guest} to {source} involves other guests, and is unfinished on {host}", completeJointRestore)
 )
 
@@ -70,7 +69,7 @@ var (
 	RestoreInterrupted      = critical("restore-interrupted", "its restore was interrupted")
 	JointRestoreInterrupted = critical("joint-restore-interrupted", "{guest} stays off, because a restore of several guests was interrupted; to complete it, run {command}")
 	RestoreWriteFails       = critical("restore-write-fails",
-		"{guest} cannot start until {host} has finished writing its restored disks, which is failing ({error}); fix the cause, or repeat ftctl restore")
+		"{guest} cannot start until {host} has finished writing its restored disks, which is failing ({error}); fix the cause, or repeat `ftctl restore`")
 )
 
 // What the restore of a lost guest would lose, and how to avoid that.

@@ -28,7 +28,7 @@ var (
 
 // Why a request must wait for a plan.
 var (
-	SomePlanRunning    = refusal("some-plan-running", "{why}", "`ftctl plan show`")
+	SomePlanRunning    = refusal("some-plan-running", "{error}", "`ftctl plan show`")
 	PlanRunning        = refusal("plan-running", "plan {plan} is already running: {done} of {moves} done", watchOrStopPlan)
 	PlanOfUserRunning  = refusal("plan-of-user-running", "plan {plan} by {user} is already running: {done} of {moves} done", watchOrStopPlan)
 	PlanStillFinishing = refusal("plan-still-finishing", "plan {plan} is cancelled, but is still finishing the moves that had begun",
@@ -45,11 +45,9 @@ var (
 
 // Why a guest stays on a host that has lost its link.
 var (
-	LinkMovePaused       = note("link-move-paused", "the cluster is paused")
 	LinkMoveNotAutomatic = note("link-move-not-automatic", "failover.mode is not auto")
 	LinkUnneeded         = note("link-unneeded", "its owner has stated that it has no clients there")
 	LinkMoveNeedsMirror  = note("link-move-needs-mirror", "it is not a mirrored guest with local disks")
-	LinkMoveNeedsReplica = note("link-move-needs-replica", "it has no replica in sync")
 	LinkMoveFailed       = note("link-move-failed", "its switchover to {host} has failed, and is repeated only after {duration}")
 	AwaitsOperation      = note("awaits-operation", "operation {operation} ({request}) is running")
 	TargetHasNoUplink    = note("target-has-no-uplink", "{host} has no uplink for {networks}")

@@ -118,7 +118,7 @@ func (q *failbackQueue) advance(record ft.FailoverRecord, progress *leader.Failb
 	case record.Hosts.Preferred != request.To:
 		return failbackIsObsolete(reasons.PreferredHostChanged.With())
 	case q.Record(record.Pair).ProtectionEnded():
-		return failbackIsObsolete(reasons.ProtectionWasEnded.With())
+		return failbackIsObsolete(reasons.RequestEndedWithProtection.With())
 	case request.Auto && q.State.Settings.Auto.Failback == 0:
 		return failbackIsObsolete(reasons.AutoFailbackTurnedOff.With())
 	case q.View.ProtectedPair(record.Pair) == nil:
@@ -162,7 +162,7 @@ func (q *failbackQueue) advance(record ft.FailoverRecord, progress *leader.Failb
 		return failbackIsStuck(ft.ReasonOf(err))
 	}
 	if pairView := q.View.ProtectedPair(record.Pair); !q.IsProtected(pairView) {
-		return q.notProtected(pairView, reasons.FailbackUnprotected.With())
+		return q.notProtected(pairView, reasons.NotProtected.With())
 	}
 	return q.beginNextStep(record, progress)
 }

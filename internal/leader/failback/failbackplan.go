@@ -200,7 +200,7 @@ func (f *failbackForecast) takeMemory(p *ft.Pair, to ft.HostID) error {
 		return nil
 	}
 	if missing := ft.MiB(host.MissingToSwitch(p).MemoryMiB); missing > 0 {
-		return reasons.FailbackNeedsMemory.With(to, missing)
+		return reasons.NoMemoryToRun.With(to, missing)
 	}
 	host.Remove(p)
 	host.Run(p.Demand.Compute())

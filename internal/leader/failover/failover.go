@@ -130,10 +130,10 @@ func (d *Driver) beginOrOfferFailover(verdict assess.Verdict, record *reported.R
 		Failover: verdict.Failover, StartFailure: verdict.StartFailure,
 		ForceReason: verdict.ForceReason, CheckAdvice: verdict.CheckAdvice, LosslessAdvice: verdict.LosslessAdvice,
 	}
-	cause := reasons.FailoverHostLost.With(verdict.Failover.From)
+	cause := reasons.HostLost.With(verdict.Failover.From)
 	if hv := d.View.Host(verdict.Failover.From); hv != nil && hv.State != ft.StateDead && !verdict.Lost {
 		offer.Ended = true
-		cause = reasons.StoppedOnOldHost.With(verdict.Failover.From)
+		cause = reasons.StoppedUnexpectedly.With(verdict.Failover.From)
 		if g := hv.Guest(verdict.Failover.UUID); g != nil && g.Breakdown != ft.BreakdownNone {
 			cause = ft.Verbatim(g.Breakdown.Text(verdict.Failover.From))
 		}

@@ -64,7 +64,7 @@ func (p *promoter) whyGiveUp(f ft.Failover, attempt *leader.Attempt, rivalHost f
 	case rivalHost != "" && reported.HasNotStarted(to, f.UUID):
 		return reasons.RunsOnThirdHost.With(rivalHost)
 	case deletedDuring(p.Cluster, f):
-		return reasons.DeletedDuringFailover.With(f.From)
+		return reasons.WasDeletedOn.With(f.From)
 	case !WhyTryNextReplica(p.Cluster, f).IsZero(): // another replica should take over, and needs the target to release the shared disks
 		return WhyTryNextReplica(p.Cluster, f)
 	case f.Kind().Planned() || !hasStartablePrimary(p.View.Host(f.From), f.UUID):

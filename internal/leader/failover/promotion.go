@@ -72,11 +72,11 @@ func (p *promoter) continueFailover(f ft.Failover, attempt *leader.Attempt) {
 	case p.mustAwaitTarget(f, attempt):
 		attempt.TargetLost, attempt.WaitReason = true, reasons.AwaitsLastWrites.With(f.Pair, f.To, f.From)
 	case p.isLostLongEnough(f.To) && p.ReleasedSharedDisks(f): // a promoted target has paused its guest by now, so the old primary may continue
-		p.endAsFailed(f, attempt, reasons.FailoverHostLost.With(f.To))
+		p.endAsFailed(f, attempt, reasons.HostLost.With(f.To))
 	case p.isLostLongEnough(f.To) && p.endedBeforeHandOver(f):
 		p.endAsFailed(f, attempt, reasons.TargetLostGuestStopped.With(f.To, f.From))
 	case kind == ft.FailoverSwitchover && p.isLostLongEnough(f.From): // an ordinary failover can then start the replica
-		p.endAsFailed(f, attempt, reasons.FailoverHostLost.With(f.From))
+		p.endAsFailed(f, attempt, reasons.HostLost.With(f.From))
 	case kind == ft.FailoverSwitchover && p.vanishedAfterHandOver(f, attempt):
 		p.endAsFailed(f, attempt, reasons.UndefinedOnTarget.With(f.To))
 	case kind == ft.FailoverSwitchover, kind == ft.FailoverDrill && attempt.LastAsked.IsZero() && !p.primaryPaused(f):

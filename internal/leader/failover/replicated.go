@@ -18,7 +18,7 @@ const promotionLimit = time.Hour + 5*time.Minute
 // recordPrimaryReturned records in the ledger (the cluster state) that a primary serves again after a failover was offered or
 // has failed.
 func (d *Driver) recordPrimaryReturned(record ft.FailoverRecord) {
-	if !record.Offered && assess.EarlierPromotionFailure(record) == "" {
+	if !record.Offered && assess.EarlierPromotionFailure(record).IsZero() {
 		return
 	}
 	p := d.PairNow(record.Pair)

@@ -64,7 +64,7 @@ func (d *Driver) recordWaiting(a *assess.Assessment, verdict assess.Verdict) {
 	if reported.StateOf(d.View, h) != ft.StateDead || alreadyRecorded || a.CheckTarget() != nil {
 		return
 	}
-	if a.FailoverRecovery(verdict).Recovery != ft.RecoveryAutomatic {
+	if status, _ := a.FailoverRecovery(verdict); status.Recovery != ft.RecoveryAutomatic {
 		d.State.Waiting = append(d.State.Waiting, leader.Waiting{Host: h, Text: reasons.NotBeingFailedOver.With(h, d.View.Snapshot.Called(a.PairName()), verdict.WhyUnsafe())})
 	}
 }

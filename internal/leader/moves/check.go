@@ -46,9 +46,9 @@ func CheckMove(v *ft.View, planned *ft.Pair, m ft.Move) (code string, why ft.Rea
 	to := reported.HostByName(v, m.To)
 	switch {
 	case planned == nil || pair == nil:
-		return ft.RefusedNotHere, reasons.NoLongerProtected.With(m.Pair)
+		return ft.RefusedNotHere, reasons.ProtectionHasEnded.With(m.Pair)
 	case pair.Conflict != "":
-		return retry.CodeConflict, reasons.MoveInConflict.With(m.Pair, pair.Conflict)
+		return retry.CodeConflict, reasons.InConflict.With(m.Pair, pair.Conflict)
 	case pair.Mechanism.IsMirroredOrCOLO() && !reported.SameInstance(pair.Primary, planned.Primary):
 		return ft.RefusedPrimary, reasons.MovedSincePlan.With(phrase.PrimaryOf(pair))
 	case pair.Off != nil && planned.Off == nil: // a move planned for a shut-off guest also works if it runs, but not the reverse
@@ -64,16 +64,16 @@ func CheckMove(v *ft.View, planned *ft.Pair, m ft.Move) (code string, why ft.Rea
 	case !pair.HasSecondaryOn(m.From) || pair.FirstSecondary().UUID != planned.FirstSecondary().UUID:
 		return ft.RefusedNotHere, reasons.NotWherePlanned.With(pair.FirstSecondary().Domain, pair.FirstSecondary().Host, m.From)
 	case pair.Primary == nil:
-		return ft.RefusedPrimary, reasons.PrimaryOnNoHost.With(phrase.PrimaryOf(pair))
+		return ft.RefusedPrimary, reasons.GuestNotFound.With(phrase.PrimaryOf(pair))
 	case pair.Pinned:
 		return retry.CodePinned, reasons.PinnedSincePlan.With(m.Pair)
 	case reported.StateOf(v, pair.Primary.Host) != ft.StateAlive:
 		// The secondary may be the only remaining copy of the guest, so it must not be touched.
-		return ft.RefusedPrimary, reasons.MoveHostNotAlive.With(pair.Primary.Host, phrase.PrimaryOf(pair), reported.StateOf(v, pair.Primary.Host))
+		return ft.RefusedPrimary, reasons.GuestHostUnreachable.With(pair.Primary.Host, phrase.PrimaryOf(pair), reported.StateOf(v, pair.Primary.Host))
 	case m.Kind == ft.KindUnprotect:
 		return "", ft.Reason{}
 	case reported.StateOf(v, m.From) != ft.StateAlive:
-		return retry.CodeHostDown, reasons.MoveHostNotAlive.With(m.From, m.Domain, reported.StateOf(v, m.From))
+		return retry.CodeHostDown, reasons.GuestHostUnreachable.With(m.From, m.Domain, reported.StateOf(v, m.From))
 	}
 	return checkDestination(v, to, *pair, m)
 }
@@ -88,7 +88,7 @@ func checkUnpaired(v *ft.View, planned *ft.Pair, m ft.Move) (code string, why ft
 	g, whyClosed := from.Guest(planned.FirstSecondary().UUID), reported.WhyClosed(to, m.To)
 	switch {
 	case from.State != ft.StateAlive:
-		return retry.CodeHostDown, reasons.MoveHostNotAlive.With(m.From, m.Domain, from.State)
+		return retry.CodeHostDown, reasons.GuestHostUnreachable.With(m.From, m.Domain, from.State)
 	case g == nil || g.State != ft.GuestRunning:
 		return ft.RefusedNotHere, reasons.NotRunningOnSource.With(m.Domain, m.From)
 	case m.Primary == "" && g.Pair != nil || g.PairError != "":
@@ -111,7 +111,7 @@ func checkPrimary(v *ft.View, to *ft.Host, m ft.Move) (code string, why ft.Reaso
 	case !hasMovablePrimary || p.Primary.Host != m.From || p.Primary.Domain != m.Domain:
 		return ft.RefusedNotHere, reasons.NoLongerPrimary.With(m.Domain, m.From, m.Primary)
 	case p.Conflict != "":
-		return retry.CodeConflict, reasons.MoveInConflict.With(m.Primary, p.Conflict)
+		return retry.CodeConflict, reasons.InConflict.With(m.Primary, p.Conflict)
 	case len(p.Secondaries) == 0:
 		return "", ft.Reason{}
 	}
@@ -177,7 +177,7 @@ func Replaced(v *ft.View, p *ft.Pair, newHost ft.HostID) (replaced ft.HostID) {
 // checkNewSecondary checks a move that creates a pair's first secondary, or replaces a lost one.
 func checkNewSecondary(v *ft.View, pair ft.Pair, m ft.Move) (code string, why ft.Reason) {
 	if s := reported.StateOf(v, pair.Primary.Host); s != ft.StateAlive {
-		return ft.RefusedPrimary, reasons.MoveHostNotAlive.With(pair.Primary.Host, phrase.PrimaryOf(&pair), s)
+		return ft.RefusedPrimary, reasons.GuestHostUnreachable.With(pair.Primary.Host, phrase.PrimaryOf(&pair), s)
 	}
 	return checkDestination(v, reported.HostByName(v, m.To), pair, m)
 }

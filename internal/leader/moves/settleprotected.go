@@ -115,7 +115,7 @@ func (x *Executor) executingHostLost(m ft.Move, progress ft.MoveRun) bool {
 func (x *Executor) closeSuccessfulMove(m ft.Move, orderStatus *ft.OrderStatus, detail ft.Reason) {
 	x.unprotectedMS = orderStatus.Unprotected.Milliseconds()
 	code := ""
-	if view := x.View.ProtectedPair(m.Pair); view != nil && (view.Protection.Uncompared || view.Protection.ReplicaOn(m.To).Reason == ft.BeingCompared(m.To)) {
+	if view := x.View.ProtectedPair(m.Pair); view != nil && (view.Protection.Uncompared || view.Protection.ReplicaOn(m.To).Why.Has(reasons.BeingCompared)) {
 		code, detail = ft.CodeCaughtUp, reasons.BeingCompared.With(m.To)
 	}
 	x.proposeResult(m, ft.MoveDone, code, detail)

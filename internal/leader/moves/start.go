@@ -43,7 +43,7 @@ func (x *Executor) startMove(m ft.Move, progress ft.MoveRun) {
 		return
 	}
 	if !m.Unpaired && m.Kind != ft.KindUnprotect && x.Record(m.Pair).ProtectionEnded() {
-		x.endForbiddenMove(m, progress, ft.RefusedNotHere, reasons.ProtectionWasEnded.With())
+		x.endForbiddenMove(m, progress, ft.RefusedNotHere, reasons.RequestEndedWithProtection.With())
 		return
 	}
 	if x.migratesProtected(m) {

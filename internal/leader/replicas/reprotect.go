@@ -257,6 +257,9 @@ func (r *Repairer) planSecondaries(due []string) {
 	}
 	for _, u := range plan.Unresolved {
 		why[u.Pair] = ft.Verbatim(u.Reason)
+		if u.NoFurtherHost != "" {
+			why[u.Pair] = reasons.NoHostForNextReplica.With(u.Replicas, r.PairNow(u.Pair).Wanted(), u.NoFurtherHost)
+		}
 		if terms.sparedHost != "" {
 			why[u.Pair] = reasons.NoOtherHostForReplica.With(reasons.WouldOverwriteLastReplica.With(terms.sparedHost, snapshot.Called(u.Pair)))
 			u.Reason = why[u.Pair].String()

@@ -45,7 +45,7 @@ func (r *Repairer) closeRequest(pairView *ft.PairView) {
 	switch state := pairView.Protection.State; {
 	case !request.Open() || r.InRun(pairView.Pair):
 	case r.Record(pairView.Pair).ProtectionEnded():
-		request.Why = reasons.ProtectionWasEnded.With().String()
+		request.Why = reasons.RequestEndedWithProtection.With().String()
 		r.UpdateRequest(request, ft.RequestWithdrawn)
 	case reported.MissingSecondaries(r.PairNow(pairView.Pair)) == 0 && (r.IsProtected(pairView) || state == ft.ProtectionDegraded):
 		r.UpdateRequest(request, ft.RequestMet)

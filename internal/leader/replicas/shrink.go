@@ -69,7 +69,7 @@ func CheckShrink(v *ft.View, p *ft.Pair, m ft.Move) (code string, why ft.Reason)
 	case reported.MissingSecondaries(p) >= 0 || !p.HasSecondaryOn(m.From):
 		return ft.RefusedNotHere, reasons.NoSurplusReplica.With(m.Domain, m.From)
 	case reported.StateOf(v, p.Primary.Host) != ft.StateAlive:
-		return ft.RefusedPrimary, reasons.MoveHostNotAlive.With(p.Primary.Host, m.Domain, reported.StateOf(v, p.Primary.Host))
+		return ft.RefusedPrimary, reasons.GuestHostUnreachable.With(p.Primary.Host, m.Domain, reported.StateOf(v, p.Primary.Host))
 	case m.To == m.From || !v.ProtectedPair(p.Name).Protection.ReplicaOn(m.To).InSync:
 		return ft.RefusedNotHere, reasons.KeptReplicaNotInSync.With(m.Domain, m.To)
 	}

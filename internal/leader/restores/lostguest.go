@@ -239,7 +239,7 @@ func (c *Checker) RestoreLoss(guest *ft.GuestStatus) ft.Reason {
 // RestoreCommand returns the ftctl restore command that recovers a lost guest.
 func (c *Checker) RestoreCommand(guest *ft.GuestStatus) string {
 	flags := " --in-place"
-	if assess.WhyNoAutomaticStart(&c.State.Ledger, guest.UUID) != "" {
+	if !assess.WhyNoAutomaticStart(&c.State.Ledger, guest.UUID).IsZero() {
 		flags = " --home"
 	}
 	if guest.Lost.InPlace { // the guest's current state cannot be saved as a restore point

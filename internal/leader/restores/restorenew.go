@@ -48,7 +48,7 @@ func (c *Checker) CheckNewGuest(r wire.RestoreRequest) error {
 // checkSilentHosts refuses the restore of a lost guest while a host that may have a copy neither reports nor is known to be off.
 func (s CopySurvey) checkSilentHosts(r wire.RestoreRequest) error {
 	if len(s.undecided) > 0 {
-		return mayBeElsewhereError(r.Guest, reasons.CopyHostsSilent.With(phrase.SomeHosts(s.undecided)))
+		return mayBeElsewhereError(r.Guest, reasons.LeaverUnreported.With(phrase.SomeHosts(s.undecided)))
 	}
 	if len(s.unconfirmed) > 0 && !r.Force {
 		return mayStillRunError(r.Guest, s.unconfirmed)

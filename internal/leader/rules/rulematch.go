@@ -128,7 +128,7 @@ func (mt *Matcher) whyLeftOut(domain reported.Instance, recorded ledger.RuleGues
 	case strings.HasPrefix(domain.Guest.Name, ownGuestPrefix):
 		return reasons.RuleSkipsOwnGuest.With()
 	case domain.Guest.Transient:
-		return reasons.RuleSkipsTransient.With()
+		return reasons.IsTransient.With()
 	case !domain.IsStarted() && recorded.Host != domain.Host.Host:
 		return reasons.NotSeenRunning.With()
 	}

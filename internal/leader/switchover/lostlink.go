@@ -139,7 +139,7 @@ func (c *Checker) ToLink(a *assess.Assessment) (ft.Failover, error) {
 		}
 		obstacle = cmp.Or(obstacle, err)
 	}
-	return ft.Failover{}, cmp.Or[error](obstacle, reasons.LinkMoveNeedsReplica.With())
+	return ft.Failover{}, cmp.Or[error](obstacle, reasons.NoReplicaInSync.With())
 }
 
 // checkMayLeaveLostLink returns an error if the leader must leave a guest with a lost link where it is, whatever its replicas' hosts
@@ -148,7 +148,7 @@ func (c *Checker) checkMayLeaveLostLink(a *assess.Assessment) error {
 	guest, last := a.Primary().Guest, lastUnrequestedSwitchover(*a.Record().FailoverRecord)
 	switch {
 	case !c.PauseText().IsZero():
-		return reasons.LinkMovePaused.With()
+		return reasons.ClusterIsPaused.With()
 	case !c.State.Automatic(c.Now):
 		return reasons.LinkMoveNotAutomatic.With()
 	case assess.HasNoClients(a.Record().Hosts, *guest), guest.NoLinkUnneeded:
@@ -170,7 +170,7 @@ func (c *Checker) checkMayLeaveLostLink(a *assess.Assessment) error {
 func (c *Checker) checkGivesLink(a *assess.Assessment, replica reported.Instance) error {
 	to, address := replica.Host.Host, c.AddressOf(a.PairName())
 	deadEnds := replica.Guest.DeadEnds
-	if why := ft.FirstReason(reported.WhyClosed(reported.HostByName(c.View, to), to), replica.WhyUnready(), address.WhyItStaysBehind(to)); !why.IsZero() {
+	if why := ft.FirstReason(reported.WhyClosed(reported.HostByName(c.View, to), to), replica.WhyUnready(), ft.Verbatim(address.WhyItStaysBehind(to))); !why.IsZero() {
 		return why
 	}
 	switch {

@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 )
 
 // failbackText says how a guest gets back to its preferred host. It returns an empty string if the guest is there.
@@ -19,7 +20,7 @@ func failbackText(g *ft.GuestStatus, preferred *ft.HostStatus) string {
 	case preferred == nil:
 		return string(g.PreferredHost) + " is not in the cluster; " + preferCurrentHost(g.Name)
 	case !g.AllowedHosts.Permits(&preferred.Host):
-		return PreferredHostIsExcluded(g.Name, g.PreferredHost)
+		return reasons.FailbackNotAllowed.With(g.PreferredHost, g.Name).String()
 	case g.FailbackDetail != "":
 		return g.FailbackDetail
 	case last.State == ft.FailbackFailed && last.To == g.PreferredHost:
@@ -54,11 +55,6 @@ func FailbackOffer(s *ft.Status) string {
 		return "1 guest is not on its preferred host; ftctl failback --all returns it"
 	}
 	return fmt.Sprintf("%d guests are not on their preferred hosts; ftctl failback --all returns them", count)
-}
-
-// PreferredHostIsExcluded says that a guest's allowed hosts exclude its preferred host, and how to choose another one.
-func PreferredHostIsExcluded(guest string, preferred ft.HostID) string {
-	return string(preferred) + " is not among its allowed hosts; " + preferCurrentHost(guest)
 }
 
 func preferCurrentHost(guest string) string {
