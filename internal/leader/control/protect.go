@@ -117,7 +117,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		resp.Images, resp.Shortfall = l.checker.PreviewReplicas(ctx, &v, pair, r)
 		return resp, nil
 	}
-	if err := preflight.CheckPlacement(&v, pair, r.To); err != nil && existing == nil {
+	if err := preflight.CheckPlacement(&v, pair, r); err != nil && existing == nil {
 		return resp, err
 	}
 	return resp, l.makePrimary(ctx, &v, resp, g, r)
@@ -214,7 +214,7 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 			continue
 		}
 		if p.Conflict == "" && p.Primary == nil {
-			return wire.Protecting{}, reasons.ReplicaNeedsRunningGuest.With(name, v.ProtectedPair(pair).Protection.Why).Fault(ft.FaultRefused)
+			return wire.Protecting{}, reasons.ReplicaNeedsRunningGuest.With(name, v.ProtectedPair(pair).Protection.Why()).Fault(ft.FaultRefused)
 		}
 		if p.Conflict != "" {
 			return wire.Protecting{}, reasons.ProtectInConflict.With(name, p.Conflict).Fault(ft.FaultRefused)

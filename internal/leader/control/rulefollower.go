@@ -154,7 +154,7 @@ func checkMatch(v *ft.View, match rules.Match) *ft.Fault {
 // recordRefusal stores in the ledger why a guest's operation was refused, unless the same reason is already stored. It undoes a
 // protection that the operation should have completed.
 func (f ruleFollower) recordRefusal(ctx context.Context, match rules.Match, fault *ft.Fault) error {
-	refusal := rules.Refusal(match.Guest.Name, match.Host, time.Now(), fault)
+	refusal := rules.Refusal(match.Host, time.Now(), fault)
 	switch {
 	case fault.Cause == ft.CauseReplaced, fault.Cause == ft.CauseInProgress: // An operator has acted first.
 		return nil

@@ -56,7 +56,10 @@ func (w *Watch) reportOne(ctx context.Context, g *Guest) error {
 		return nil
 	}
 	why, remedy := g.WhyUnmet()
-	message := fmt.Sprintf("%s cannot be protected: %s", cmp.Or(g.Request.Guest, r.Status.Called(pair)), why)
+	message := why
+	if g.Request.Rule == "" { // For a standing rule, the status says which guest cannot be protected.
+		message = fmt.Sprintf("%s cannot be protected: %s", cmp.Or(g.Request.Guest, r.Status.Called(pair)), why)
+	}
 	switch {
 	case p.State == ft.RequestUnplaced && g.placedOn == "":
 		return NoPlace(message, remedy)

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/reasons"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
 	"ftagent/internal/planner"
@@ -50,9 +51,9 @@ func (c *Checker) PlacementRefusal(ctx context.Context, v *ft.View, guest ft.Pai
 }
 
 // CheckPlacement returns an error if the planner finds no host for the secondary of a guest that is about to be protected. It
-// does not contact any host. onlyHost is the only host that the operator allows, or empty for any host.
-func CheckPlacement(v *ft.View, guest ft.Pair, onlyHost ft.HostID) error {
-	snapshot := v.Snapshot
+// does not contact any host.
+func CheckPlacement(v *ft.View, guest ft.Pair, r wire.ProtectRequest) error {
+	snapshot, onlyHost := v.Snapshot, r.To
 	if guest.Mechanism.Has(ft.LockStep) {
 		guest.CacheMiB = guest.Demand.MemoryMiB
 		guest.Demand = guest.Demand.OfSecondary()
@@ -62,13 +63,16 @@ func CheckPlacement(v *ft.View, guest ft.Pair, onlyHost ft.HostID) error {
 	switch {
 	case err == nil && (len(plan.Moves) > 0 || len(plan.Unresolved) == 0):
 		return nil
-	case v.Unsettled != "":
+	case !v.Unsettled.IsZero():
 		return reasons.PlacementUnsettled.With(v.Unsettled).Fault(ft.FaultUnavailable).Unapplied()
 	case err != nil:
 		return lookup.BadInput("%v", err)
 	}
 	unresolved := plan.Unresolved[0]
 	hint := withReserveHint(unresolved.Remedy, snapshot, guest.Name, onlyHost)
+	if r.Rule != "" {
+		return reasons.RuleFindsNoHost.With(unresolved.Reason, hint).Fault(ft.FaultRefused).Unapplied()
+	}
 	return reasons.NoHostForFirstReplica.With(guest.Primary.Domain, unresolved.Reason, hint).Fault(ft.FaultRefused).Unapplied()
 }
 
