@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -19,7 +19,9 @@ func (a *Archive) runningTwice(ctx context.Context, catalog wire.Catalog) (probl
 	recoveryInstances, _ := a.recoveryInstances(ctx) // without libvirt, no recovery instance is known to run
 	for _, instance := range recoveryInstances {
 		if instance.Serves() && slices.Contains(catalog.Running, instance.Of) {
-			problems = append(problems, phrase.RunsTwice(a.guestWorkers[instance.Of].name(), instance.Name, "this archive"))
+			guest := a.guestWorkers[instance.Of].name()
+			advice := reasons.KeepOneCopy.With(guest, instance.Name)
+			problems = append(problems, reasons.RunsAlsoOnArchive.With(guest, "this archive", advice).String())
 		}
 	}
 	slices.Sort(problems)

@@ -5,25 +5,6 @@ import (
 	"time"
 )
 
-// The alarms about archives and test boots.
-const (
-	// AlarmArchive reports that an archive is late or unreachable, has a problem, or receives no more restore points of a
-	// guest.
-	AlarmArchive  = "archive"
-	AlarmTestBoot = "test-boot" // AlarmTestBoot reports that a scheduled test boot has failed.
-	// AlarmBackupReduced reports that an archive was removed, or that new restore points have fewer disks or a shorter
-	// retention than earlier ones. It lasts until an operator acknowledges it.
-	AlarmBackupReduced = "backup-reduced"
-	// AlarmPassphrase reports that an archive encrypts TPM states or all restore points, and that no operator has confirmed having a
-	// copy of its passphrase.
-	AlarmPassphrase = "archive-passphrase"
-)
-
-// AcknowledgeAdvice returns the advice that is appended to the text of an alarm that an operator can acknowledge.
-func AcknowledgeAdvice(archive string) string {
-	return "; if intended, run ftctl archive acknowledge " + archive
-}
-
 // Archive is a backup server: a machine outside the cluster that pulls restore points. No guest depends on it to run.
 type Archive struct {
 	Name    string       `json:"name"`           // the name given in the archive's invitation

@@ -135,11 +135,6 @@ func (m Replication) MadeAfter(generation int) bool {
 // CodeCaughtUp is the result code of a move that has finished, but whose replica is still Uncompared.
 const CodeCaughtUp = "caught-up"
 
-// BeingCompared returns the reason why a guest whose replica is Uncompared is not protected yet.
-func BeingCompared(replica HostID) string {
-	return "its replica on " + string(replica) + " has caught up, and is being compared"
-}
-
 // Copied returns how many of the guest's disks are mirrored to the other host.
 func (m Replication) Copied() int {
 	// For compatibility with older metadata, a single disk is stored as 0.

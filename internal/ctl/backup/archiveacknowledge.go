@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -39,8 +40,9 @@ cluster asks for that once the archive encrypts TPM states or all restore points
 		if len(warnings) == 0 {
 			return a.Result(answer, "There is no warning to acknowledge for the archive "+text.Line(name)+".")
 		}
+		advice := reasons.Unacknowledged.With("", name).String() // It names the command that is running.
 		for _, warning := range warnings {
-			a.Say("%s", text.Line(strings.TrimSuffix(warning.Text, ft.AcknowledgeAdvice(name))))
+			a.Say("%s", text.Line(strings.TrimSuffix(warning.Text, advice)))
 		}
 		if !a.IsDryRun() {
 			if err := a.AskToConfirm(ctx, nothingChanged, "%s", acknowledgeQuestion(warnings)); err != nil {

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -275,7 +276,7 @@ func keepsPointOf(g *restoring.Restoration, previous ft.RestoreProgress) bool {
 // zero value. Unless it makes a copy, it refuses while a recovery instance of the guest is in service on the archive.
 func (r *clusterRestore) choosePoint(g *restoring.Restoration, previous ft.RestoreProgress) (err error) {
 	if i := slices.IndexFunc(g.Archived.RecoveryInstances, ft.RecoveryInstance.Serves); i >= 0 && !g.Copy {
-		return exit.New(exit.Refused, fmt.Sprintf("%s is running as a recovery instance on the archive %s", g.Request.Guest, r.archive), phrase.ReturnCommands(g.Request.Guest, g.Archived.RecoveryInstances[i].Name))
+		return exit.New(exit.Refused, fmt.Sprintf("%s is running as a recovery instance on the archive %s", g.Request.Guest, r.archive), reasons.KeepOneCopy.With(g.Request.Guest, g.Archived.RecoveryInstances[i].Name).String())
 	}
 	h := restore.HistoryFrom(g.Archived)
 	h.Name = g.Request.Guest

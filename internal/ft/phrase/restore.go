@@ -3,22 +3,8 @@ package phrase
 import (
 	"fmt"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 )
-
-// RunsTwice returns the warning that a guest runs both in the cluster and as a recovery instance on an archive, followed by the
-// two commands that resolve the conflict.
-func RunsTwice(guest, recoveryInstance, archive string) string {
-	return fmt.Sprintf("%s is running twice with the same addresses, in the cluster and as a recovery instance on %s; %s", guest, archive, ReturnCommands(guest, recoveryInstance))
-}
-
-// ReturnCommands returns the advice to run one of two commands: one keeps the data of the recovery instance, and the other
-// keeps the data of the guest in the cluster.
-func ReturnCommands(guest, recoveryInstance string) string {
-	return fmt.Sprintf("to keep the archive's data, run ftctl restore %s --home in the cluster; to keep the cluster's, run ftctl restore %s --remove on the archive",
-		text.Shell(guest), text.Shell(recoveryInstance))
-}
 
 // RestoreSource names the restore point or the recovery instance from which a guest is restored.
 func RestoreSource(s ft.RestoreSource) string {

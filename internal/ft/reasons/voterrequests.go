@@ -26,7 +26,6 @@ var (
 	VoterUnwanted            = note("voter-unwanted", "it is being removed from the voters")
 	VotesWhenOnline          = note("votes-when-online", "it will vote when it is online again")
 	NotVotingYet             = note("not-voting-yet", "it does not vote yet")
-	InvitingVoter            = note("inviting-voter", "{host} is receiving the cluster state")
 	PromotingVoter           = note("promoting-voter", "{host} is becoming a voter")
 	DemotingVoter            = note("demoting-voter", "{host} is shutting down, and does not vote until it is online again")
 	RemovingVoter            = note("removing-voter", "{host} is being removed from the voters")

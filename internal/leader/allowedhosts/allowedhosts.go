@@ -101,9 +101,7 @@ func CheckRestore(l *ledger.Ledger, v *ft.View, r wire.RestoreRequest) error {
 		}
 		if guest := (ft.Pair{AllowedHosts: record.Hosts.Allowed}); !IsAllowed(v, &guest, r.Host) {
 			name := cmp.Or(record.LastKnown.Name, record.Pair)
-			fault := reasons.RestoreHostNotAllowed.With(r.Guest, r.Host, name).Fault(ft.FaultRefused)
-			fault.NotApplied = true
-			return fault
+			return reasons.RestoreHostNotAllowed.With(r.Guest, r.Host, name).Fault(ft.FaultRefused).Unapplied()
 		}
 	}
 	return nil

@@ -62,9 +62,7 @@ func CheckAllowedHosts(s *ft.Snapshot, current, wanted ft.AllowedHosts) error {
 		return reasons.TooFewAllowedHosts.With(strconv.Quote(wanted.String())).Fault(ft.FaultInput)
 	}
 	if !HasPlaceForReplica(s, wanted) {
-		fault := reasons.AllowedHostsInOneDomain.With(strconv.Quote(wanted.String())).Fault(ft.FaultRefused)
-		fault.NotApplied = true
-		return fault
+		return reasons.AllowedHostsInOneDomain.With(strconv.Quote(wanted.String())).Fault(ft.FaultRefused).Unapplied()
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func (c Claim) Decide() (ft.LeaseDecision, []ledger.Entry, error) {
 	holder := c.Instance
 	switch {
 	case c.Started && c.isReportedOff(): // Without the note, the guest would count as stopped on purpose.
-		return ft.LeaseWait, nil, askAgain(reasons.StartUnreported.With(holder.Host))
+		return ft.LeaseWait, nil, reasons.StartUnreported.With(holder.Host).Fault(ft.FaultUnavailable).Unapplied()
 	case c.Down && holder.StartNote != ft.StartNote{}:
 		return ft.LeaseWait, []ledger.Entry{ledger.NoteStart(holder)}, nil
 	case holder.StartNote.IsOpen() && (c.guest.Takeover != nil || !c.Rival().IsZero()): // libvirt must not start the guest
@@ -88,20 +88,13 @@ func (c Claim) Decide() (ft.LeaseDecision, []ledger.Entry, error) {
 	case err != nil:
 		return c.refuse()
 	case !c.hostHasGuest():
-		return ft.LeaseWait, nil, askAgain(reasons.ClaimedGuestUnreported.With(holder.Host))
+		return ft.LeaseWait, nil, reasons.ClaimedGuestUnreported.With(holder.Host).Fault(ft.FaultUnavailable).Unapplied()
 	case c.nameIsTaken(): // the guest has no record of its own, so none of its replicas can take over
 		return ft.LeaseGranted, nil, nil
 	case c.hasNamesake(): // the other guest is gone, so its record is replaced
 		return ft.LeaseGranted, []ledger.Entry{{Kind: ledger.EntryForget, Target: holder.Pair}, e}, nil
 	}
 	return ft.LeaseGranted, []ledger.Entry{e}, nil
-}
-
-// askAgain returns the error for a request that has changed nothing, and that the host must repeat.
-func askAgain(why ft.Reason) error {
-	fault := why.Fault(ft.FaultUnavailable)
-	fault.NotApplied = true
-	return fault
 }
 
 // decideForTarget answers the target host of the open takeover. If the guest is not running there yet, the target is asking

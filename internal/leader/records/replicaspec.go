@@ -64,7 +64,7 @@ func UnprotectIn(c *assess.Cluster, pair string) ([]ledger.Entry, error) {
 		return nil, explainRefusedSpec(guestRecord, name, err)
 	}
 	if host := mayHaveMovedTo(c, guestRecord); host != "" && !slices.Contains(lost, host) {
-		return nil, refusal(ft.CauseCatchingUp, reasons.SwitchoverInterrupted.With(name, guestRecord.PrimaryHost, host))
+		return nil, reasons.SwitchoverInterrupted.With(name, guestRecord.PrimaryHost, host).Fault(ft.FaultRefused).WithCause(ft.CauseCatchingUp)
 	}
 	return c.State.Ledger.ExportUnprotect(ended, lost), nil
 }
@@ -109,7 +109,7 @@ func mayHaveMovedTo(c *assess.Cluster, record ownership.Guest) ft.HostID {
 func explainRefusedSpec(record ownership.Guest, name string, err error) error {
 	switch {
 	case errors.Is(err, ownership.ErrTakeover):
-		return refusal(ft.CauseCatchingUp, reasons.TakeoverInProgress.With(name, record.Takeover.To))
+		return reasons.TakeoverInProgress.With(name, record.Takeover.To).Fault(ft.FaultRefused).WithCause(ft.CauseCatchingUp)
 	case errors.Is(err, ownership.ErrOnlyReplica):
 		host := cmp.Or(append(record.HostsWith(ownership.Current, ownership.MaybePrimary), record.HostsWith(ownership.Behind)...)...)
 		return reasons.OnlyReplicaHasData.With(name, record.PrimaryHost, host).Fault(ft.FaultRefused)
@@ -155,12 +155,5 @@ func CheckStays(l *ledger.Ledger, guest ft.Instance) error {
 	if to == "" {
 		return nil
 	}
-	return refusal(ft.CauseInPlan, reasons.BeingMigratedByPlan.With(guest.Domain, to, l.Run.Plan.ID))
-}
-
-// refusal returns the error for a request that may succeed later.
-func refusal(cause ft.Cause, why ft.Reason) error {
-	fault := why.Fault(ft.FaultRefused)
-	fault.Cause = cause
-	return fault
+	return reasons.BeingMigratedByPlan.With(guest.Domain, to, l.Run.Plan.ID).Fault(ft.FaultRefused).WithCause(ft.CauseInPlan)
 }

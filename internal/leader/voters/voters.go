@@ -39,6 +39,12 @@ type Change struct {
 	Wait     ft.Reason
 }
 
+// IsZero reports whether nothing needs to change.
+func (c Change) IsZero() bool {
+	changesServer := c.Invite != "" || c.Vote != "" || c.Demote != "" || c.Remove != ""
+	return !changesServer && !c.HandOver && c.Wait.IsZero()
+}
+
 // Next returns the next change towards the wanted voters. It adds new hosts before it removes others. It makes a change only if
 // the live voters will still be a majority afterwards, so that the cluster never loses its quorum through a change.
 func (s Set) Next() Change {

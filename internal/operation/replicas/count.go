@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
 )
@@ -61,7 +62,7 @@ func (w *Watch) updateSet(g *Guest) (isPending bool) {
 // Otherwise it returns an empty string.
 func openEndedWaitReason(s ft.Status, g *Guest) string {
 	for _, r := range g.set.All {
-		if r.Reason == ft.BeingCompared(r.Host) || !r.InSync && operation.RunningPlan(s) != "" {
+		if r.Reason == reasons.BeingCompared.With(r.Host).String() || !r.InSync && operation.RunningPlan(s) != "" {
 			return r.Reason
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/host/budget"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/worker"
@@ -114,7 +115,7 @@ func (d *Driver) ShortfallOf(g ft.Guest) Shortfall {
 	}
 	shortfall := Shortfall{Useless: cmp.Or(staleSources(g), u.outdatedReason), Behind: u.describeLag(unsyncedDisks(g))}
 	if m := g.Pair.Replication; m.Uncompared && shortfall.Behind == "" {
-		shortfall.Behind = ft.BeingCompared(m.Peer.Host)
+		shortfall.Behind = reasons.BeingCompared.With(m.Peer.Host).String()
 	}
 	return shortfall
 }

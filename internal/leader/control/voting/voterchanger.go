@@ -164,7 +164,7 @@ func (s *Changer) raiseTerm(ctx context.Context) error {
 // the ledger names no voters, the current ones are the wanted ones.
 func (s *Changer) Set() voters.Set {
 	own := s.Voter.Ledger()
-	set := voters.Set{Self: s.Host, Servers: s.Voter.Servers(), Want: own.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.Voter.Applied(), Cannot: map[ft.HostID]string{}}
+	set := voters.Set{Self: s.Host, Servers: s.Voter.Servers(), Want: own.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.Voter.Applied(), Cannot: map[ft.HostID]ft.Reason{}}
 	if len(set.Want) == 0 {
 		for _, server := range set.Servers {
 			set.Want = append(set.Want, server.Host)
@@ -181,9 +181,9 @@ func (s *Changer) Set() voters.Set {
 		}
 		set.Hosts[h] = state
 		if why := r.Full; why != "" {
-			set.Cannot[h] = why
+			set.Cannot[h] = ft.Verbatim(why)
 		} else if refusal := s.refused[h]; refusal.reason != "" && time.Since(refusal.at) < refusalCooldown {
-			set.Cannot[h] = refusal.reason
+			set.Cannot[h] = ft.Verbatim(refusal.reason)
 		} else if state.ServerID == "" && state.Applies < own.Version {
 			set.Cannot[h] = reasons.VoterNeedsUpgrade.With()
 		}
@@ -264,7 +264,7 @@ func (s *Changer) chooseVoters(ctx context.Context, committed ledger.Ledger, set
 		alive := m.State == ft.StateAlive && !m.Left
 		state, reported := set.Hosts[m.Host]
 		// Hurt and Cannot hold the reasons why a host cannot vote.
-		usable := reported && state.NotVotingReason == "" && set.Cannot[m.Host] == ""
+		usable := reported && state.NotVotingReason == "" && set.Cannot[m.Host].IsZero()
 		if !alive || !usable {
 			c.Lost = time.Now()
 			if since, known := s.lostSince[m.Host]; known {
@@ -389,7 +389,7 @@ func (s *Changer) order(committed ledger.Ledger, leave string) wire.VoterOrder {
 func describeVoterChange(s voters.Change) ft.Reason {
 	switch {
 	case s.Invite != "":
-		return reasons.InvitingVoter.With(s.Invite)
+		return reasons.VoterCatchingUp.With(s.Invite)
 	case s.Vote != "":
 		return reasons.PromotingVoter.With(consensus.HostOf(s.Vote))
 	case s.Demote != "":

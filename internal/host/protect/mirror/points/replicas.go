@@ -2,7 +2,6 @@ package points
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"ftagent/internal/archive/stream"
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror"
@@ -101,7 +101,7 @@ func (h OnHost) GuestHost(ctx context.Context, wanted wire.CatalogGuest) (instan
 func (h OnHost) find(ctx context.Context, g wire.CatalogGuest) (ft.Guest, error) {
 	replica, err := h.Replicas.InSyncOrResting(ctx, wire.SecondaryRef{Pair: g.Pair, UUID: g.UUID, Generation: g.Replicas[h.Replicas.Host]})
 	if err == nil && replica.Pair.Replication.Uncompared {
-		err = errors.New(ft.BeingCompared(h.Replicas.Host))
+		err = reasons.BeingCompared.With(h.Replicas.Host)
 	}
 	return replica, err
 }
