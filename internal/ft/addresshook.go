@@ -18,12 +18,6 @@ const (
 	AddressCheck AddressAction = "check" // this host has a replica of the guest
 )
 
-// The codes of the alarms about address hooks.
-const (
-	AlarmAddress     = "address"      // the call up fails, so clients may not reach the guest
-	AlarmAddressHook = "address-hook" // the call down or check fails
-)
-
 // AddressHook is the state of a guest's address hook on one host.
 type AddressHook struct {
 	Host    HostID `json:"host"`    // the host that has the hook

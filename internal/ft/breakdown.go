@@ -27,12 +27,6 @@ func (b Breakdown) Text(on HostID) string {
 	return fmt.Sprintf("its QEMU or its disk on %s has not responded for two minutes", on)
 }
 
-// The codes of the alarms about guests that cannot be recovered automatically.
-const (
-	AlarmHung    = "hung"     // a guest's QEMU or disk does not respond
-	AlarmIOError = "io-error" // a guest's disk fails, and its replica cannot take over
-)
-
 // ErrorPolicyStop is the value of libvirt's error_policy with which a failed read or write pauses the guest, instead of being
 // reported to it. QEMU repeats the request when the guest is resumed.
 const ErrorPolicyStop = "stop"

@@ -54,9 +54,6 @@ func (p *Pause) UntilWords() string {
 	return "until at least"
 }
 
-// AlarmPause is the code of the alarm about a pause that continues beyond EndsAfter.
-const AlarmPause = "pause"
-
 // IsDue reports whether the time EndsAfter has come. The pause is still in effect until the leader has ended it.
 func (p *Pause) IsDue(now time.Time) bool { return !p.EndsAfter.IsZero() && !now.Before(p.EndsAfter) }
 

@@ -4,13 +4,6 @@ package ft
 // cluster back to such a point, which is called a rollback if the guest still exists. If the whole cluster is lost, the archive
 // can also boot a guest itself, as a recovery instance, whose writes a later restore returns to the cluster.
 
-// The alarms about restores and about guests that run on an archive.
-const (
-	AlarmRecoveryInstance = "twin"    // a guest runs both in the cluster and on an archive, with the same addresses
-	AlarmAway             = "away"    // a guest has made writes on an archive that the cluster does not have
-	AlarmRestore          = "restore" // a rollback cannot finish writing the guest's disks, or keeps several guests off
-)
-
 // RestoreProgress is a host's progress in restoring a guest from an archive.
 type RestoreProgress struct {
 	Guest  string        `json:"guest"`         // the guest's name in the cluster

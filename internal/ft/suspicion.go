@@ -1,8 +1,5 @@
 package ft
 
-// AlarmSuspiciousBackup reports a Suspicion. It lasts until an operator acknowledges it.
-const AlarmSuspiciousBackup = "backup-suspicious"
-
 // Suspicion describes backups of a guest that were far larger than usual and did not compress, as after an attack with ransomware.
 // The archive holds the restore point that precedes each of these backups.
 type Suspicion struct {

@@ -91,9 +91,6 @@ func (v *Verification) Percent() int {
 	return int(100 * float64(v.DoneBytes) / float64(max(v.TotalBytes, 1)))
 }
 
-// AlarmDiffered reports a replica that differed from its guest's disks at the last verification.
-const AlarmDiffered = "differed"
-
 // Verified returns the last verification if it is still relevant, and nil otherwise. An equal result for a replica on another
 // host says nothing about the current replica. A difference always stays relevant, because the guest's own host may have caused
 // it.
