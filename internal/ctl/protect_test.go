@@ -54,8 +54,8 @@ func TestFailoverCommand(t *testing.T) {
 		},
 		{
 			name: "a script gets the reason's code", args: "failover web -o json", code: 5,
-			c:      &fake{FailoverViews: []wire.FailoverView{{}}, Before: agenttest.Failing[wire.FailoverRequest](reasons.NoVoterLeft.With().Fault(ft.FaultRefused).Unapplied())},
-			stderr: `"reason_codes":["no-voter-left"]}` + "\n",
+			c:      &fake{FailoverViews: []wire.FailoverView{{}}, Before: agenttest.Failing[wire.FailoverRequest](reasons.ProtectionHasEnded.With("web").Fault(ft.FaultRefused))},
+			stderr: "ftctl: web is no longer protected\n" + `{"code":"refused","error":"web is no longer protected","reason_codes":["protection-has-ended"]}` + "\n",
 			want:   wire.FailoverRequest{Pair: "web", By: "ann@host-a"},
 		},
 		{

@@ -44,7 +44,7 @@ func TestTheLedgerKeepsRunningTasksAndTheLatestResults(t *testing.T) {
 func TestTheEndOfATaskOfVersion5IsAppliedAsAReplacement(t *testing.T) {
 	all, begun := WithTask(nil, Task{ID: "t", Action: "stop", Guest: "web", Request: "{}", State: "{}", Text: "stop web", Notes: []string{"a note"}}, 1)
 	update := all[0]
-	update.Ended, update.Error = time.Unix(1, 0), &ft.Fault{Text: "not resumed"}
+	update.Ended, update.Error = time.Unix(1, 0), &TaskError{Text: "not resumed"}
 	all, ended := WithTask(all, update, 2)
 	if !reflect.DeepEqual(all, []Task{update}) {
 		t.Errorf("got %+v, want %+v", all, update)

@@ -18,13 +18,13 @@ var (
 var (
 	GuestsHostNotAlive      = refusal("guests-host-not-alive", "{host} is {state}")
 	GuestsHostUnable        = refusal("guests-host-unable", "{host} {limitation}")
-	MalformedMetadataDetail = refusal("malformed-metadata-detail", "its metadata is malformed: {error}", "correct or remove it with virsh edit")
+	MalformedMetadataDetail = refusal("malformed-metadata-detail", "its metadata is malformed: {error}", "correct or remove it with `virsh edit`")
 	NamesakeDefined         = refusal("namesake-defined", "another host has a guest with the same name", "rename or undefine one")
 	OffAndNotIncluded       = refusal("off-and-not-included", "it is {state}", "start it, or add --stopped")
 	StartingOrArriving      = refusal("starting-or-arriving", "it is still starting, or is being migrated to this host", "try again when it runs")
 	MustRunFirst            = refusal("must-run-first", "it is {state}", "start it")
 	NamesakesActive         = refusal("namesakes-active", "there is a guest {guest} on {host} and on {other_host}", "rename one")
-	MetadataUnreadable      = refusal("metadata-unreadable", "its metadata is malformed", "correct or remove it with virsh edit")
+	MetadataUnreadable      = refusal("metadata-unreadable", "its metadata is malformed", "correct or remove it with `virsh edit`")
 	NamedLikeReplicatedPair = refusal("named-like-replicated-pair", "a replicated pair has the same name", "rename the guest")
 	NamesakeRunning         = refusal("namesake-running", "a guest with the same name is running on {host}", "rename one")
 	RuleOvertaken           = refusal("rule-overtaken", "the rule no longer applies to the guest")
@@ -63,6 +63,6 @@ var (
 // These notes say what an operator must still do for a guest that is being protected.
 var (
 	WillNeedAddressHook        = note("will-need-address-hook", "it will be degraded unless it has an address hook, or you state with --no-clients that no client needs its address")
-	CopiesToMoveToAllowedHosts = note("copies-to-move-to-allowed-hosts", "it {is_outside}; run `ftctl rebalance` to move it")
+	CopiesToMoveToAllowedHosts = note("copies-to-move-to-allowed-hosts", "{reason}; run `ftctl rebalance` to move it")
 	PreferredHostExcluded      = note("preferred-host-excluded", "its preferred host, {host}, is not allowed, so choose another one")
 )

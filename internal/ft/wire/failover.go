@@ -83,6 +83,8 @@ type FailoverView struct {
 	UnsafeReason string    `json:"unsafe,omitempty"` // why the guest must not be failed over
 	// ForceReason is why the failover needs `--force`. If neither this nor `unsafe` is set, the guest may be failed over.
 	ForceReason string `json:"insist,omitempty"`
+	// ReasonCodes has the codes of the reasons in `unsafe`, or else of those in `insist`. It is omitted if there are none.
+	ReasonCodes []string `json:"reason_codes,omitempty"`
 	// CheckFirst is what an operator should check first, because the primary is probably but not certainly down. It is empty if the
 	// primary is certainly down.
 	CheckFirst string `json:"look,omitempty"`

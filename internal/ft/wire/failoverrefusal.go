@@ -27,6 +27,7 @@ func (v FailoverView) For(r FailoverRequest) FailoverView {
 		v.To = outdated.Host
 		v.UnsafeReason = outdated.UnsafeReason
 		v.ForceReason = outdated.ForceReason
+		v.ReasonCodes = nil
 		// An outdated replica has no separate advice on what to check first.
 		v.CheckFirst = outdated.ForceReason
 		// What this failover changes is that the missing writes are lost.
@@ -41,7 +42,7 @@ func (v FailoverView) For(r FailoverRequest) FailoverView {
 // call it, so they always agree. guest is the name to use for the pair in messages.
 func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 	refused := func(why, hint string) error {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s was not failed over: %s", guest, why), Hint: hint}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s was not failed over: %s", guest, why), Hint: hint, ReasonCodes: v.ReasonCodes}
 	}
 	forceHint := LosslessFirst(v.For(r).LosslessAdvice, "use --force to do it anyway")
 	if v.UsesOutdated(r) {
@@ -80,13 +81,15 @@ func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 	// also requires --outdated.
 	case v.Protection != nil && v.Protection.DefinitionChanges != "" && !r.Outdated:
 		lossy := fmt.Sprintf("ftctl failover %s --force --outdated starts it without these changes", text.Shell(guest))
+		v.ReasonCodes = nil // They belong to a risk that this refusal does not name.
 		return refused(v.Protection.DefinitionChanges, LosslessFirst(v.LosslessAdvice, lossy))
 	case r.Force:
 		return nil
 	// This refusal has its own wording, because the operator may not want the side effect. For example, a guest that was
 	// stopped should be started with ftctl start instead.
 	case v.ForceReason != "" && hasSideEffects:
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s can be failed over only with --force, because %s", guest, v.ForceReason), Hint: forceHint}
+		why := fmt.Sprintf("%s can be failed over only with --force, because %s", guest, v.ForceReason)
+		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: forceHint, ReasonCodes: v.ReasonCodes}
 	case v.ForceReason != "":
 		return refused(v.ForceReason, forceHint)
 	case v.Mode == "off":

@@ -13,7 +13,7 @@ import (
 
 // ftctl waits or gives up by the cause of a fault, whatever its text.
 func TestFaultsNameTheirCause(t *testing.T) {
-	unsettled := &ft.View{Unsettled: "no report from host-a"}
+	unsettled := &ft.View{Unsettled: ft.Verbatim("no report from host-a")}
 	drill := func(v *ft.View, to ft.HostID, state ft.Protection, generation int) error {
 		view := *v
 		view.Snapshot.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismCOLO}}

@@ -120,7 +120,7 @@ func outsideAllowedNote(s *ft.Snapshot, pair ft.Pair, allowed ft.AllowedHosts) f
 	if len(hosts) == 0 {
 		return ft.Reason{}
 	}
-	return reasons.CopiesToMoveToAllowedHosts.With(allowedhosts.DescribeOutside(&pair, hosts))
+	return reasons.CopiesToMoveToAllowedHosts.With(allowedhosts.DescribeOutside("it", &pair, hosts))
 }
 
 // firstHostsChange returns the change that accompanies the beginning of a guest's protection. It returns nil if the guest has the

@@ -17,7 +17,7 @@ func (l *Controller) Sample() *metrics.Cluster {
 	committed := l.Voter.Ledger()
 	c := &metrics.Cluster{
 		Status: l.userStatus(v, committed), NPlusOne: map[string]bool{},
-		Held: committed.Run != nil && committed.Run.Outcome == ft.RunRunning && l.HoldReason(&v) != "",
+		Held: committed.Run != nil && committed.Run.Outcome == ft.RunRunning && !l.HoldReason(&v).IsZero(),
 	}
 	for i := range c.Status.Pairs {
 		if exposure, known := committed.Compliance.Of(c.Status.Pairs[i].Name); known {

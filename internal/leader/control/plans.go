@@ -51,7 +51,7 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 		return ft.Plan{}, err
 	}
 	if protected := v.ProtectedPair(r.Unprotect); protected != nil && protected.LostMetadata {
-		return ft.Plan{}, reasons.UnprotectNeedsMetadata.With(protected.Protection.Why).Fault(ft.FaultInput)
+		return ft.Plan{}, reasons.UnprotectNeedsMetadata.With(protected.Protection.Why()).Fault(ft.FaultInput)
 	}
 	if l.isOffOnPrimaryHost(&v, r.Unprotect) { // No order can act on a guest that is shut off, so the plan is empty and UnsetPair does all the work.
 		return emptyPlan(&v)
@@ -75,7 +75,7 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 
 // checkSettled returns an error if the view is not complete enough to make a plan.
 func checkSettled(v *ft.View) error {
-	if v.Unsettled == "" {
+	if v.Unsettled.IsZero() {
 		return nil
 	}
 	return reasons.PlanUnsettled.With(v.Unsettled).Fault(ft.FaultRefused).WithCause(ft.CauseUnsettled)

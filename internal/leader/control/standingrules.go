@@ -95,8 +95,8 @@ func (l *Controller) previewRule(committed ledger.Ledger, rule ft.StandingRule) 
 		if m.Rule.Pattern != rule.Pattern {
 			continue
 		}
-		if m.LeftOut != "" {
-			resp.LeftOut = append(resp.LeftOut, wire.LeftOutGuest{Guest: m.Guest.Name, Host: m.Host, Why: m.LeftOut})
+		if !m.LeftOut.IsZero() {
+			resp.LeftOut = append(resp.LeftOut, wire.LeftOutGuest{Guest: m.Guest.Name, Host: m.Host, Why: m.LeftOut.String()})
 			continue
 		}
 		survey.addMatch(m, domains[m.Host])

@@ -67,8 +67,8 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	s.Leader = &v.Leadership.Leader
 	s.Term = v.Leadership.Term
 	s.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
-	s.Settled = v.Unsettled == ""
-	s.Unsettled = v.Unsettled
+	s.Settled = v.Unsettled.IsZero()
+	s.Unsettled = v.Unsettled.String()
 	s.Auto = &ft.AutoStatus{Mode: l.cfg().Policy.Mode, Held: l.Newest().Auto.Held, FailbackS: state.Settings.Auto.Failback.Seconds()}
 	s.Failover = l.failoverTerms(len(v.Hosts))
 	s.DefaultReplicas = l.defaultReplicas()
@@ -88,7 +88,7 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	s.CanFinishUpgrade = l.canFinishUpgrade(committed)
 	s.Rules = committed.Rules
 	s.CountOthers(&v)
-	s.Brake = state.Braking(now)
+	s.Brake = state.Braking(now).String()
 	s.Alarms = append(s.Alarms, status.FailoverAlarms(state, &v.Snapshot)...)
 	s.Alarms = append(s.Alarms, status.UnsupportedAlarms(&v)...)
 	s.Alarms = append(s.Alarms, pause.Alarms(now, state, &v)...)
@@ -147,7 +147,7 @@ func (b API) Run(_ context.Context, id string) (wire.RunView, error) {
 func (l *Controller) runView(run *ft.Run) wire.RunView {
 	progress := wire.RunView{Run: *run, Orders: []ft.OrderStatus{}}
 	v := view.BuildHosts(l.Inputs())
-	progress.Held = l.HoldReason(&v)
+	progress.Held = l.HoldReason(&v).String()
 	if plans.MayFollow(run, l.settings(), time.Now()) { // Only then are the guests needed.
 		whole, _ := l.SharedView()
 		progress.RepairedUntil = plans.RepairedUntil(run, l.settings(), whole.Snapshot, time.Now())

@@ -38,7 +38,7 @@ func (l *Controller) scheduleBoots(ctx context.Context) error {
 		schedule := leader.Verify{Every: settings.BootEvery, Windows: settings.Windows}
 		committed := l.Voter.Ledger()
 		// Held is the reason why the leader is starting no new work, if there is one.
-		if !l.Leading() || l.Newest().HoldReason != "" {
+		if !l.Leading() || !l.Newest().HoldReason.IsZero() {
 			continue
 		}
 		v := l.View()

@@ -11,7 +11,6 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
-	"ftagent/internal/leader/voters"
 )
 
 // This file implements "ftctl voters". The voters are the hosts that replicate the ledger (the cluster state) with Raft. A
@@ -71,7 +70,7 @@ func (l *Controller) voterList() wire.Voters {
 		}
 		resp.Voters = append(resp.Voters, voter)
 	}
-	resp.Settled = set.Next() == voters.Change{}
+	resp.Settled = set.Next().IsZero()
 	if !resp.Settled { // Once the voters are settled, the changer's description is out of date until its next check.
 		resp.Doing = l.changer.Progress()
 	}

@@ -158,7 +158,7 @@ func (fe *Fencer) HostsWorthFencing(filter func(ft.HostID) bool) []LostHost {
 			continue
 		}
 		record, h := fe.State.Ledger.FailoverRecord(p.Name), entryOf(assess.LastPrimary(fe.State, p))
-		if h != nil && assess.CheckStandby(fe.State, fe.View, p, record) == nil && assess.EarlierPromotionFailure(record) == "" {
+		if h != nil && assess.CheckStandby(fe.State, fe.View, p, record) == nil && assess.EarlierPromotionFailure(record).IsZero() {
 			h.Standbys = append(h.Standbys, p.Name)
 		}
 	}

@@ -114,7 +114,7 @@ func stepAgrees(t *testing.T, w *world, s *ft.Status) {
 	}
 	_, v := w.bare()
 	next, _ := decide.Step(now, w.state, v)
-	if got := slices.ContainsFunc(next.Offers, func(p leader.Offer) bool { return p.ForceReason == "" }); got != want {
+	if got := slices.ContainsFunc(next.Offers, func(p leader.Offer) bool { return p.ForceReason.IsZero() }); got != want {
 		t.Errorf("got the offers %+v for %+v", next.Offers, g)
 	}
 }
@@ -143,7 +143,7 @@ func TestTheRecordedCrashOfACOLOPrimaryCounts(t *testing.T) {
 		w.forgotten(own, noted)
 		_, v := w.bare()
 		insist, reason := assess.Judge(now, w.state, &v, "web").ForceReason, w.status().Guests[0].Reason
-		if (insist != "") != force || strings.Contains(reason, "crashed") == force {
+		if insist.IsZero() == force || strings.Contains(reason, "crashed") == force {
 			t.Errorf("noted %q: the status says %q, and the verdict %q", noted, reason, insist)
 		}
 	}

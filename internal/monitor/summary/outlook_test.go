@@ -69,7 +69,7 @@ func TestWhatIsUnderWay(t *testing.T) {
 		}, "protected: libvirt has paused it to save its memory"},
 		{"its resync is planned", func(w *world, own, replica *ft.Guest) {
 			standalone(own, replica)
-			w.state.Repairs = map[string]leader.RepairState{"web": {NeedsSecondary: true, WaitReason: "resyncing to d next", ResyncsTo: "d"}}
+			w.state.Repairs = map[string]leader.RepairState{"web": {NeedsSecondary: true, WaitReason: ft.Verbatim("resyncing to d next"), ResyncsTo: "d"}}
 		}, "degraded: no replica; resyncing to d next"},
 	} {
 		w := newWorld()

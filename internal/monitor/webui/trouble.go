@@ -32,8 +32,8 @@ func keepFirst[T any](list *[]T) (removed int) {
 	return removed
 }
 
-// reasons lists the first guests of a remedy, each with its reason. More is the number of the other guests.
-type reasons struct {
+// reasonList lists the first guests of a remedy, each with its reason. More is the number of the other guests.
+type reasonList struct {
 	Shown []reason
 	More  int
 }
@@ -44,7 +44,7 @@ type reason struct {
 }
 
 // Reasons returns why the guests of a remedy need it.
-func (v *view) Reasons(r summary.Remedy) (all reasons) {
+func (v *view) Reasons(r summary.Remedy) (all reasonList) {
 	for _, g := range r.Guests[:min(len(r.Guests), reasonsShown)] {
 		all.Shown = append(all.Shown, reason{v.Link(g), summary.Why(g)})
 	}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,7 +45,7 @@ func (s *Sim) open() (why []string) {
 	if l == nil {
 		add("nobody leads")
 	} else {
-		if v := l.View(); v.Unsettled != "" {
+		if v := l.View(); !v.Unsettled.IsZero() {
 			add("the view is not settled: %s", v.Unsettled)
 		}
 		why = slices.Concat(why, s.unprotectedYet(l), s.unrepairedYet(), s.replaysLeft())
@@ -62,7 +61,7 @@ func (s *Sim) open() (why []string) {
 			says := ""
 			if l != nil {
 				verdict := l.judge(g.protected.pair).Verdict
-				says = "the leader says: " + cmp.Or(verdict.WhyUnsafe(), verdict.ForceReason)
+				says = "the leader says: " + ft.FirstReason(verdict.WhyUnsafe(), verdict.ForceReason).String()
 			}
 			add("%s does not serve: %s%s", g.name, s.whereInstances(g), says)
 		}

@@ -39,7 +39,7 @@ func (p *operator) request(l *lead, j loop.Judgement, r wire.FailoverRequest) bo
 // failOver corresponds to ftctl failover.
 func (p *operator) failOver(l *lead, pair string, force bool) bool {
 	j := l.judge(pair)
-	f, insists := j.Verdict.Failover, j.Verdict.ForceReason != ""
+	f, insists := j.Verdict.Failover, !j.Verdict.ForceReason.IsZero()
 	if insists && f.Shared {
 		if x := p.s.host(f.From).instance(f.UUID); x != nil && x.qemu() != nil {
 			return false // before forcing it, an operator checks that the guest has stopped and that its host is not merely hung
@@ -140,10 +140,10 @@ func (p *operator) rescue(l *lead) bool {
 	wait := slices.ContainsFunc(l.a.voter.Ledger.FailoverRecords, ft.FailoverRecord.FailoverInProgress) || s.backsUp()
 	for _, w := range l.a.voter.Ledger.FailoverRecords {
 		switch why := l.Newest().Attempt(w).WaitReason; {
-		case why == "":
+		case why.IsZero():
 		case s.host(w.Failover.To).gone:
 			p.forsake(l, w.Failover.To)
-		case strings.HasSuffix(why, "ftctl forget "+string(w.Failover.From)) && s.host(w.Failover.From).gone:
+		case strings.HasSuffix(why.String(), "ftctl forget "+string(w.Failover.From)) && s.host(w.Failover.From).gone:
 			p.forsake(l, w.Failover.From)
 		}
 	}
@@ -156,7 +156,7 @@ func (p *operator) rescue(l *lead) bool {
 			continue
 		}
 		wait = true
-		if l.Newest().StartSlots[g.protected.pair].NotYet == "" && !p.revive(l, g) && !p.start(l, g) {
+		if l.Newest().StartSlots[g.protected.pair].NotYet.IsZero() && !p.revive(l, g) && !p.start(l, g) {
 			p.failOver(l, g.protected.pair, true)
 		}
 	}

@@ -141,7 +141,7 @@ func (p *operator) rebalance(l *lead) {
 func (p *operator) propose(l *lead) (ft.Plan, []ft.Pair, bool) {
 	s := p.s
 	v, in := l.View(), l.Inputs()
-	if v.Unsettled != "" {
+	if !v.Unsettled.IsZero() {
 		s.fig.count("plan refused: view not settled")
 		return ft.Plan{}, nil, false
 	}

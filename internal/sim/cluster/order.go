@@ -55,7 +55,7 @@ func (l *lead) checkTurns(next leader.State) {
 	l.queued = map[string]time.Duration{}
 	for _, w := range next.Ledger.FailoverRecords {
 		why := next.StartSlots[w.Pair].NotYet
-		if why == "" {
+		if why.IsZero() {
 			continue
 		}
 		since, waits := previous[w.Pair]

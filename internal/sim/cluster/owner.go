@@ -238,12 +238,12 @@ func (p *operator) repair(l *lead, g *guest) (wait bool) {
 		case w.Diskless && !other && q != nil && !s.running() && x.metadata().Role == ft.RolePrimary && (m == nil || s.lostWithItsDisk(x)):
 			s.trace.add("%s: operator destroys %s", x.at.name, g.name)
 			_, wait = x.at.kvm.Destroy(ctx, g.uuid), true // no call fails here
-		case w.FailoverInProgress() && q != nil && x.ownersDoing() && x.at.name != w.Failover.From && strings.Contains(l.Newest().Attempt(w).WaitReason, string(x.at.name)+", but"):
+		case w.FailoverInProgress() && q != nil && x.ownersDoing() && x.at.name != w.Failover.From && strings.Contains(l.Newest().Attempt(w).WaitReason.String(), string(x.at.name)+", but"):
 			_, wait = x.at.kvm.Destroy(ctx, g.uuid), true // the status names it as the cause to repair
 		case w.FailoverInProgress() && x.at.name == w.Failover.To && l.asksToUndefineTarget(w):
 			p.remove(x)
 			wait = true
-		case w.FailoverInProgress() && (m != nil || l.Newest().Attempt(w).WaitReason == "" || w.Failover.To != x.at.name):
+		case w.FailoverInProgress() && (m != nil || l.Newest().Attempt(w).WaitReason.IsZero() || w.Failover.To != x.at.name):
 		case !w.FailoverInProgress() && other && (m == nil || m.Role == ft.RolePrimary && m.Replication.Generation == 0):
 			p.remove(x)
 			wait = true
@@ -273,7 +273,7 @@ func (p *operator) remove(x *instance) {
 // asksToUndefineTarget reports whether the status says that a failover cannot be given up although the guest runs on its old host, and
 // advises virsh undefine on the target.
 func (l *lead) asksToUndefineTarget(w ft.FailoverRecord) bool {
-	says := l.Newest().Attempt(w).WaitReason
+	says := l.Newest().Attempt(w).WaitReason.String()
 	return strings.Contains(says, "is running on "+string(w.Failover.From)+", but") && strings.Contains(says, "virsh undefine")
 }
 

@@ -21,7 +21,7 @@ const (
 // beginSets asks the first leader for more replicas of most guests.
 func (p *operator) beginSets() {
 	s, l := p.s, p.leader()
-	if l == nil || l.View().Unsettled != "" {
+	if l == nil || !l.View().Unsettled.IsZero() {
 		s.after(time.Second, "operator", p.beginSets)
 		return
 	}

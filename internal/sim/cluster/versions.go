@@ -317,7 +317,7 @@ func (p *operator) settleVoters(l *lead) bool {
 // votersOpen returns what is still to do about the voters, or "".
 func (s *Sim) votersOpen(l *lead) string {
 	now := l.voterSet()
-	if step := now.Next(); step != (voters.Change{}) {
+	if step := now.Next(); !step.IsZero() {
 		return fmt.Sprintf("the voters are %v, want %v: next %+v", now.Servers, now.Want, step)
 	}
 	for _, server := range now.Servers {

@@ -153,7 +153,7 @@ func (l *lead) changeVoter(now voters.Set, done func(error)) {
 		done(nil)
 		return
 	}
-	if step != (voters.Change{}) {
+	if !step.IsZero() {
 		s.trace.add("%s: voters: %+v", l.a.name, step)
 	}
 	switch {

@@ -101,7 +101,7 @@ func (c *testCluster) status(v ft.View, committed ledger.Ledger) ft.Status {
 	state := c.StateWith(committed)
 	v = status.Shown(c.now, state, v)
 	s := status.New(&v)
-	s.Settled = v.Unsettled == ""
+	s.Settled = v.Unsettled.IsZero()
 	s.Alarms = slices.Concat(v.Alarms, status.FailoverAlarms(state, &v.Snapshot), pause.Alarms(c.now, state, &v))
 	s.CountOthers(&v)
 	status.Publish(&s, c.now, state, &v)

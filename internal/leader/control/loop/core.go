@@ -1,7 +1,6 @@
 package loop
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -252,12 +251,12 @@ func (c *Core) RecordMembers(members []ft.Member) {
 	c.members.observe(members, c.o.Now())
 }
 
-// HoldReason returns why no further move may start, or an empty string if moves may start. It also consults the view, which may
+// HoldReason returns why no further move may start, or no reason if moves may start. It also consults the view, which may
 // be newer than the latest step.
-func (c *Core) HoldReason(v *ft.View) string {
+func (c *Core) HoldReason(v *ft.View) ft.Reason {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return cmp.Or(c.newest.HoldReason, v.Unsettled)
+	return ft.FirstReason(c.newest.HoldReason, v.Unsettled)
 }
 
 // ReleaseBrake releases the mass-failure brake, because an operator has confirmed that the hosts are really lost. It returns

@@ -68,15 +68,16 @@ func (c *Core) JudgeIn(view ft.View, pair string, to ft.HostID) (judgement Judge
 		Pair:              pair,
 		Mode:              failoverModeNames[state.Settings.Failover.Mode],
 		Record:            record,
-		LosslessAdvice:    verdict.LosslessAdvice,
+		LosslessAdvice:    verdict.LosslessAdvice.String(),
 		To:                verdict.Failover.To,
-		UnsafeReason:      verdict.WhyUnsafe(),
+		UnsafeReason:      verdict.WhyUnsafe().String(),
 		UnsafeIsTemporary: verdict.BecomesSafe,
-		ForceReason:       verdict.ForceReason,
-		CheckFirst:        verdict.CheckAdvice,
-		SideEffects:       verdict.Changes,
+		ForceReason:       verdict.ForceReason.String(),
+		ReasonCodes:       ft.FirstReason(verdict.WhyUnsafe(), verdict.ForceReason).Codes(),
+		CheckFirst:        verdict.CheckAdvice.String(),
+		SideEffects:       verdict.Changes.String(),
 		PrimaryIsServing:  verdict.Alive,
-		Trouble:           state.Trouble(record),
+		Trouble:           state.Trouble(record).String(),
 	}
 	if protected := v.ProtectedPair(pair); protected != nil || deleted {
 		judgement.Status.Protection = &cmp.Or(protected, &ft.PairView{}).Protection
@@ -102,7 +103,7 @@ func (c *Core) BeginFailover(ctx context.Context, judgement Judgement, r wire.Fa
 	failover.Prefer = r.Switch && r.Prefer
 	// Record the risk, if any, that the operator has accepted with --force.
 	if !failover.Off {
-		failover.Detail = judgement.Verdict.ForceReason
+		failover.Detail = judgement.Verdict.ForceReason.String()
 	}
 	if !planned && judgement.Status.UsesOutdated(r) {
 		failover = judgement.outdated

@@ -1,7 +1,6 @@
 package loop
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -63,7 +62,7 @@ func (c *Core) Grant(ctx context.Context, request wire.LeaseRequest) (wire.Lease
 		answer.Stalled = claim.Stalled()
 		answer.Fenced = claim.Fenced()
 		answer.Resyncs = replicas.WouldResync(newest, c.o.Now(), view, claim.Instance)
-		answer.NotYet = cmp.Or(newest.NotYet(claim.Instance.Pair), claim.Rival(), c.awaitsRecoveryInstance(claim.Instance.UUID))
+		answer.NotYet = ft.FirstReason(newest.NotYet(claim.Instance.Pair), claim.Rival(), c.awaitsRecoveryInstance(claim.Instance.UUID)).String()
 		answer.Terminate = leases.MayTerminate(newest, c.o.Now(), hosts(), view, claim.Instance)
 		answer.Automatic = newest.Automatic(c.o.Now())
 	}

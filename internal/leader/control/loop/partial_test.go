@@ -170,7 +170,9 @@ func TestAWatcherIsSignalledOnlyForItsGuests(t *testing.T) {
 		{"its request", func() {
 			l.Requests = []ft.ReplicaRequest{{ReplicaSpec: ft.ReplicaSpec{Pair: nameOfGuest(0), Count: 2}}}
 		}, true, false},
-		{"its repair", func() { c.newest.Repairs = map[string]leader.RepairState{nameOfGuest(0): {WaitReason: "no host"}} }, true, false},
+		{"its repair", func() {
+			c.newest.Repairs = map[string]leader.RepairState{nameOfGuest(0): {WaitReason: ft.Verbatim("no host")}}
+		}, true, false},
 		{"its restore", func() { c.restores[hostNamed(4)] = []ft.RestoreProgress{{UUID: uuidOf(0), Guest: nameOfGuest(0)}} }, true, false},
 		{"a plan", func() { l.Run = run }, true, true},
 		{"another entry", func() { l.Run = new(*run); l.Tasks = []ledger.Task{{ID: "t-1"}} }, false, false},

@@ -60,8 +60,8 @@ func (c *Core) Step(ctx context.Context, ledgerChanged bool) (notBefore time.Tim
 	in := c.Inputs()
 	v := view.Build(in)
 	// If this leader has a majority but cannot be reached for requests, another voter should lead.
-	if v.StepDownReason != "" {
-		c.o.GiveWay(v.StepDownReason)
+	if !v.StepDownReason.IsZero() {
+		c.o.GiveWay(v.StepDownReason.String())
 	}
 	c.mu.Lock()
 	c.state.Ledger = committed
@@ -76,7 +76,7 @@ func (c *Core) Step(ctx context.Context, ledgerChanged bool) (notBefore time.Tim
 	c.hasStepped = true
 	c.brakeReason = ""
 	if next.Brake != nil {
-		c.brakeReason = next.Brake.Text
+		c.brakeReason = next.Brake.Text.String()
 	}
 	c.mu.Unlock()
 	if !c.execute(ctx, actions) {

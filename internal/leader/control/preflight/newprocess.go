@@ -46,7 +46,7 @@ func asMoved(p ft.Pair) ft.Pair {
 // chooseMigration returns the first of the planner's migrations that passes the preflight checks, and after which the guest can be
 // protected. If there is none, the error gives the last objection.
 func (c *Checker) chooseMigration(ctx context.Context, v *ft.View, guest ft.Pair, spec wire.MigrateSpec) (planner.NewProcess, error) {
-	if v.Unsettled != "" {
+	if !v.Unsettled.IsZero() {
 		return planner.NewProcess{}, reasons.MigrationUnsettled.With(v.Unsettled)
 	}
 	candidates, noneLeft, err := planner.NewProcesses(v.Snapshot, guest, spec)

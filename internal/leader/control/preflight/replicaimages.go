@@ -36,7 +36,7 @@ func (c *Checker) PreviewReplicas(ctx context.Context, v *ft.View, guest ft.Pair
 	if guest.HasSecondaryOn(onlyHost) {
 		onlyHost = ""
 	}
-	isCertain := v.Unsettled == ""
+	isCertain := v.Unsettled.IsZero()
 	for range snapshot.Hosts {
 		count := len(planned.Secondaries)
 		if count >= wanted {
