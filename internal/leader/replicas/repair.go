@@ -125,7 +125,11 @@ func (r *Repairer) RecordFailure(m ft.Move, phase ft.MovePhase, code string, det
 		code = ft.RefusedBusy // the destination was never asked, so it is not to blame
 	}
 	before, p := r.State.Repairs[m.Pair], r.PairNow(m.Pair)
-	why := strings.TrimPrefix(cmp.Or(detail.String(), code), "on "+string(m.To)+", ")
+	why := ft.FirstReason(detail, ft.Verbatim(code))
+	// A host reports the failure of an order as one sentence, which may begin with the destination's name.
+	if rest, namesHost := strings.CutPrefix(why.String(), "on "+string(m.To)+", "); namesHost {
+		why = ft.Verbatim(rest)
+	}
 	repair := before.AfterFailure(r.Now, m.To, code, reasons.ReplicaNotCreated.With(m.To, why))
 	if code == ft.RefusedOverwrite {
 		repair.CannotKeep = leader.WithHostAdded(repair.CannotKeep, m.To)

@@ -11,6 +11,7 @@ import (
 // The status of a rule's guest already says that the guest cannot be protected.
 func TestARuleGetsOnlyTheReasonWhyNoHostFits(t *testing.T) {
 	v := &ft.View{}
+	v.Snapshot.Version = ft.SnapshotVersion
 	v.Snapshot.Policy = ft.DefaultPolicy()
 	v.Snapshot.Hosts = []ft.Host{{Name: "host-a", State: ft.StateAlive}}
 	guest := ft.Pair{Name: "web", Mechanism: ft.MechanismMirror, Primary: &ft.Instance{Domain: "web", UUID: "uuid-web", Host: "host-a"}}
