@@ -1,7 +1,6 @@
 package ft
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -11,38 +10,59 @@ import (
 // A template is the text or the remedy of a ReasonKind. "{host}" is a placeholder for an argument. Backticks enclose a command, as in
 // "run `ftctl failover {guest} --to {host}`", and are not printed. In a command, each placeholder is a word of its own, and the flags come last.
 
-var (
-	placeholder = regexp.MustCompile(`\{(\w+)\}`)
-	// markup matches a command or a placeholder. The values that replace them are not searched again, so they stay text.
-	markup = regexp.MustCompile("`[^`]*`|" + placeholder.String())
-)
+// cutMarkup splits a template around its first placeholder or command, and returns that with its braces or backticks. markup is empty
+// if there is none. Regular expressions are too slow for this, because each view renders the reasons of all degraded guests.
+func cutMarkup(template string) (before, markup, after string) {
+	start := strings.IndexAny(template, "{`")
+	if start < 0 {
+		return template, "", ""
+	}
+	closer := template[start]
+	if closer == '{' {
+		closer = '}'
+	}
+	length := strings.IndexByte(template[start+1:], closer)
+	if length < 0 {
+		return template, "", ""
+	}
+	end := start + length + 2
+	return template[:start], template[start:end], template[end:]
+}
 
 func placeholdersOf(template string) (names []string) {
-	for _, match := range placeholder.FindAllStringSubmatch(template, -1) {
-		if !slices.Contains(names, match[1]) {
-			names = append(names, match[1])
+	for _, part := range strings.Split(template, "{")[1:] {
+		if name, _, isClosed := strings.Cut(part, "}"); isClosed && !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
 	return names
 }
 
 func commandsOf(template string) (commands []string) {
-	for _, match := range markup.FindAllString(template, -1) {
-		if match[0] == '`' {
-			commands = append(commands, strings.Trim(match, "`"))
+	for template != "" {
+		var markup string
+		_, markup, template = cutMarkup(template)
+		if strings.HasPrefix(markup, "`") {
+			commands = append(commands, strings.Trim(markup, "`"))
 		}
 	}
 	return commands
 }
 
+// render fills in a template. The values are not searched again, so they stay text.
 func render(template string, valueOf func(name string) string) string {
-	return markup.ReplaceAllStringFunc(template, func(match string) string {
-		inner := match[1 : len(match)-1]
-		if match[0] == '`' {
-			return renderCommand(inner, valueOf)
+	var out strings.Builder
+	for template != "" {
+		before, markup, after := cutMarkup(template)
+		out.WriteString(before)
+		if strings.HasPrefix(markup, "`") {
+			out.WriteString(renderCommand(strings.Trim(markup, "`"), valueOf))
+		} else if markup != "" {
+			out.WriteString(valueOf(strings.Trim(markup, "{}")))
 		}
-		return valueOf(inner)
-	})
+		template = after
+	}
+	return out.String()
 }
 
 // renderCommand quotes the values in a command. If an operand looks like a flag, the operands go to the end, after "--".
