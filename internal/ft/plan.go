@@ -258,6 +258,8 @@ type Problem struct {
 	// NoFurtherHost is the final part of Reason, which says why a guest that has a replica gets no further one. It is available only
 	// to the planner's caller.
 	NoFurtherHost string `json:"-"`
+	// Replicas is the number of replicas that Reason says the guest has, if NoFurtherHost is set.
+	Replicas int `json:"-"`
 }
 
 // Staying is a primary on a host that is being drained. Plans never move primaries, so an operator

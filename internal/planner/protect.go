@@ -232,7 +232,8 @@ func (x *protection) requestedHost(p int) int {
 // withReplicaCount begins the reason of a pair's problem with the number of replicas that the pair has.
 func (x *protection) withReplicaCount(p int, problem ft.Problem) ft.Problem {
 	pair := &x.world.snap.Pairs[p]
-	if len(pair.FixedSecondaries()) > 0 {
+	problem.Replicas = len(pair.FixedSecondaries())
+	if problem.Replicas > 0 {
 		problem.NoFurtherHost = problem.Reason
 	}
 	problem.Reason = fmt.Sprintf("it has %s, and %s", describeReplicaCount(pair), problem.Reason)

@@ -41,7 +41,7 @@ var (
 	CreateStandby  = note("create-standby",
 		"ftagent does not create standbys: create one, then run `ftctl pair set {pair} --primary {primary} --secondary HOST/GUEST`")
 	ReplaceLostStandby = note("replace-lost-standby",
-		"ftagent does not create standbys, and is waiting for {host}; if that host is permanently lost, run `ftctl forget {host}`, then ftctl pair set with a new standby")
+		"ftagent does not create standbys, and is waiting for {host}; if that host is permanently lost, run `ftctl forget {host}`, then `ftctl pair set` with a new standby")
 	ShutDownAndFailOver = note("shut-down-and-fail-over", "shut it down, and then run `ftctl failover {guest} --to {host}`")
 	PauseAndFailOver    = note("pause-and-fail-over",
 		"run `ftctl pause` so that it does not restart from older disks, shut it down, and then run `ftctl failover {guest} --to {host}` and `ftctl resume`")

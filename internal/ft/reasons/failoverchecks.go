@@ -25,7 +25,7 @@ var (
 	PrimaryRuns          = refusal("primary-runs", "{guest} is running on {host}")
 	GuestsNotReportedYet = refusal("guests-not-reported-yet", "{host} is alive, but has not reported its guests")
 	JustDisappeared      = refusal("just-disappeared", "{guest} has just disappeared from {host}; try again in a few seconds")
-	ShutOffOnLiveHost    = refusal("shut-off-on-live-host", "{host} is alive, and the guest is shut off there; use ftctl start")
+	ShutOffOnLiveHost    = refusal("shut-off-on-live-host", "{host} is alive, and the guest is shut off there; use `ftctl start`")
 	LastResponded        = note("last-responded", "{host} last responded {duration} ago")
 	MayStillRun          = refusal("may-still-run", "{last_contact}, and the guest may still be running there; try again in {duration}")
 	SilenceTooShort      = refusal("silence-too-short", "{last_contact}, less than failover.promote_after ({duration})")

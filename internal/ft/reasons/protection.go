@@ -69,7 +69,7 @@ var (
 
 // These reasons say what a standing rule does about a guest without protection.
 var (
-	ExemptFromRule   = note("exempt-from-rule", "ftctl unprotect exempted it from {rule}")
+	ExemptFromRule   = note("exempt-from-rule", "`ftctl unprotect` exempted it from {rule}")
 	SkippedByRule    = note("skipped-by-rule", "{rule} skips it, because {cause}")
 	RefusedByRule    = warning("refused-by-rule", "{rule} cannot protect it; {cause}")
 	AwaitsRule       = note("awaits-rule", "{rule} will protect it {when}")

@@ -44,7 +44,7 @@ var (
 
 // These reasons say why a guest does not return to its preferred host without an operator.
 var (
-	FailbackIsManual         = note("failback-is-manual", "it needs ftctl failback, because only mirrored guests with local disks return automatically")
+	FailbackIsManual         = note("failback-is-manual", "it needs `ftctl failback`, because only mirrored guests with local disks return automatically")
 	FailedOnPreferredHost    = note("failed-on-preferred-host", "its disk or its start has failed on {host}; after the repair, run `ftctl failback {guest}`")
 	FailbackHostGone         = note("failback-host-gone", "{host} is gone for good")
 	FailbackHostNotAllowed   = note("failback-host-not-allowed", "{host} is not among its allowed hosts")

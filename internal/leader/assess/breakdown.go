@@ -30,7 +30,7 @@ func (a *Assessment) CheckTermination() error {
 	case !a.state.Automatic(a.now):
 		return reasons.FailoversNotAutomatic.With()
 	}
-	if why := ft.JoinReasons("; ", reasonOf(a.checkCluster(), a.checkMemory()), a.riskOfChangedDisks(), a.intendedStopText()); !why.IsZero() {
+	if why := ft.JoinReasons("; ", reasonOf(a.checkCluster(), a.checkMemory()), a.riskOfChangedDisks(), a.riskOfIntendedStop()); !why.IsZero() {
 		return why
 	}
 	return nil

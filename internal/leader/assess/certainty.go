@@ -30,8 +30,8 @@ func certaintyOf(s leader.State, host ft.HostID, hostView *ft.HostView) certaint
 	return hostSilent
 }
 
-// riskText returns why the guest may still run on the host, or no reason if it is certainly off.
-func (c certainty) riskText(host ft.HostID) ft.Reason {
+// risk returns why the guest may still run on the host, or no reason if it is certainly off.
+func (c certainty) risk(host ft.HostID) ft.Reason {
 	switch c {
 	case certainlyOff:
 		return ft.Reason{}

@@ -76,9 +76,9 @@ func (a *Assessment) losslessAdvice() ft.Reason {
 	return ft.Reason{}
 }
 
-// missingWritesText describes which writes an outdated replica is missing. Unlike dataLossText, this text does not change as time
+// missingWrites describes which writes an outdated replica is missing. Unlike dataLoss, this text does not change as time
 // passes.
-func (a *Assessment) missingWritesText() ft.Reason {
+func (a *Assessment) missingWrites() ft.Reason {
 	host := a.target.Host.Host
 	if a.hasEveryWrite() {
 		return reasons.LastResortUncompared.With(host)

@@ -34,7 +34,7 @@ func JudgeOutdated(now time.Time, s leader.State, v *ft.View, pair string) (*ft.
 	f.ReplicaGeneration = 0
 	f.Generation = a.nextGeneration()
 	replica := &ft.OutdatedReplica{Host: f.To, Since: a.missingWritesSince(a.record.CopyOutdatedAt(*a.target))}
-	replica.LossDescription = a.dataLossText(replica.Since).String()
+	replica.LossDescription = a.dataLoss(replica.Since).String()
 	replica.LosslessAdvice = a.losslessAdvice().String()
 	safety := SafetyBy(a.checkPrimaryStopped(), a.CheckTarget())
 	var tooEarly ft.Reason
@@ -136,9 +136,9 @@ func (a *Assessment) missingWritesSince(outdatedAt time.Time) time.Time {
 // Small differences do not matter, because writes wait for the ledger unless an operator has run ftctl standalone.
 const standaloneSlack = 10 * time.Second
 
-// dataLossText describes the data that would be lost if the guest started from the outdated replica. since is the result of
+// dataLoss describes the data that would be lost if the guest started from the outdated replica. since is the result of
 // missingWritesSince.
-func (a *Assessment) dataLossText(since time.Time) ft.Reason {
+func (a *Assessment) dataLoss(since time.Time) ft.Reason {
 	host := a.target.Host.Host
 	loss := reasons.WouldLoseUnknownWrites.With(host)
 	if !since.IsZero() {
@@ -165,7 +165,7 @@ func (a *Assessment) riskOfStandaloneGuest() ft.Reason {
 	if !a.hostIsLost() || a.hostIsFenced() || a.state.Ledger.Controls.Forgot(a.primaryHost) {
 		return ft.Reason{}
 	}
-	return hostSilent.riskText(a.primaryHost)
+	return hostSilent.risk(a.primaryHost)
 }
 
 // PrimaryHostHasNoImages reports whether the guest's own host is alive, and has lost the guest or one of its images.

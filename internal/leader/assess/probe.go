@@ -80,5 +80,5 @@ func (a *Assessment) FenceAllowsFailover() bool {
 	if a.target == nil || a.primaryIsBound() || a.HostReturnWait() > 0 {
 		return false
 	}
-	return a.CheckTarget() == nil && a.riskOfLostWrites().IsZero() && a.intendedStopText().IsZero()
+	return a.CheckTarget() == nil && a.riskOfLostWrites().IsZero() && a.riskOfIntendedStop().IsZero()
 }

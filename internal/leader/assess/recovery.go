@@ -30,7 +30,7 @@ func (a *Assessment) Recovery() (status ft.RecoveryStatus, detail ft.Reason) {
 	if old := a.NewestOutdated(); old != nil {
 		from := *a
 		from.target = old
-		return ft.RecoveryStatus{Recovery: ft.RecoveryOutdated, LosslessAdvice: from.losslessAdvice().String()}, from.missingWritesText()
+		return ft.RecoveryStatus{Recovery: ft.RecoveryOutdated, LosslessAdvice: from.losslessAdvice().String()}, from.missingWrites()
 	}
 	return ft.RecoveryStatus{Recovery: ft.RecoveryNone}, verdict.WhyUnsafe()
 }

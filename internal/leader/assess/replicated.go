@@ -65,7 +65,7 @@ func (a *Assessment) judgeReplicated() (verdict Verdict) {
 	verdict.ForceReason = EarlierPromotionFailure(*record.FailoverRecord)
 	if verdict.ForceReason.IsZero() {
 		known := certaintyOf(s, from, fromView)
-		verdict.ForceReason, verdict.MayBeOn = known.riskText(from), known == hostSilent
+		verdict.ForceReason, verdict.MayBeOn = known.risk(from), known == hostSilent
 	}
 	return verdict
 }

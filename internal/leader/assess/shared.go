@@ -12,7 +12,7 @@ import (
 // processes that write to the same disks would corrupt them, so a timeout is not enough: the host must be known to be off. A
 // watchdog does not ensure that, because it does not reset a host that has paused its guests.
 func (a *Assessment) riskOfSharedDisks() ft.Reason {
-	return a.sharedDiskCertainty().riskText(a.primaryHost)
+	return a.sharedDiskCertainty().risk(a.primaryHost)
 }
 
 // sharedDiskCertainty returns what is known about whether the old process may still write to shared disks. It returns certainlyOff if

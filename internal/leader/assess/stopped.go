@@ -67,7 +67,7 @@ func (a *Assessment) hasStoppedUnreported() bool {
 // riskOfWaivedConsent returns a warning if a guest has stopped without a report from its agent. The agent may have been dead, and
 // an operator may have started the guest again without it. Only the guest's host knows, and it reports that when it returns.
 func (a *Assessment) riskOfWaivedConsent() ft.Reason {
-	if a.intendedStopText().IsZero() || !a.hasStoppedUnreported() {
+	if a.riskOfIntendedStop().IsZero() || !a.hasStoppedUnreported() {
 		return ft.Reason{}
 	}
 	if a.target.Metadata().Copied() == 0 || !a.riskOfRestart().IsZero() {
@@ -87,9 +87,9 @@ func (a *Assessment) lostDuringRollback(domain reported.Instance, lastKnown ft.L
 	return rollingBack && a.hostIsUnreachable()
 }
 
-// intendedStopText describes what a failover would do to a guest that was stopped on purpose, and returns no reason for any other
+// riskOfIntendedStop describes what a failover would do to a guest that was stopped on purpose, and returns no reason for any other
 // guest. Only an operator may fail over such a guest.
-func (a *Assessment) intendedStopText() ft.Reason {
+func (a *Assessment) riskOfIntendedStop() ft.Reason {
 	stop, since := a.lastStop()
 	if !stop.Intentional() || a.isGoneFromPrimaryHost() {
 		return ft.Reason{}

@@ -120,7 +120,7 @@ func (a *Assessment) Verdict() (verdict Verdict) {
 		return verdict
 	}
 	verdict.Failover = a.ProposedFailover()
-	verdict.Changes = ft.JoinReasons("; ", a.intendedStopText(), a.riskOfWaivedConsent(), a.riskOfChangedDisks())
+	verdict.Changes = ft.JoinReasons("; ", a.riskOfIntendedStop(), a.riskOfWaivedConsent(), a.riskOfChangedDisks())
 	switch {
 	case a.TargetIsRequired() && a.hostIsUnreachable():
 		verdict = a.judgeRequired(verdict)

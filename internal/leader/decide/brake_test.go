@@ -155,7 +155,7 @@ func TestBrakeHoldsTheRunningPlan(t *testing.T) {
 		w.put("vm-1s", "host-c")
 		w.report("host-b", ft.OrderStatus{ID: "p-1#3.1/1.1", Phase: ft.OrderDone})
 		w.want("result 1 done ") // moves under way are still settled
-		if want := "2 of 6 hosts lost in 1s (rack fd3): moves resume after 30s without another loss"; w.state.HoldReason != want {
+		if want := "2 of 6 hosts lost in 1s (rack fd3): moves resume after 30s without another loss"; w.state.HoldReason.String() != want {
 			t.Errorf("held %q, want %q", w.state.HoldReason, want)
 		}
 		return w

@@ -162,7 +162,7 @@ func TestPause(t *testing.T) {
 	w.report("host-b", ft.OrderStatus{ID: "p-1#3.1/1.1", Phase: ft.OrderDone})
 	w.want("result 1 done ")
 	w.want()
-	if got := w.state.HoldReason; got != "paused by ann@host-a until 01:00 UTC (1 Jan): new switches" {
+	if got := w.state.HoldReason.String(); got != "paused by ann@host-a until 01:00 UTC (1 Jan): new switches" {
 		t.Errorf("held %q", got)
 	}
 	w.now = until.Add(-time.Second)

@@ -41,12 +41,12 @@ func TestChangesNamesThemAll(t *testing.T) {
 		"host-c has too little free capacity: memory 512 MiB short: move 4 (vm-4s host-a -> host-c)",
 		"host-d, where the primary of vm-5 runs, is dead: move 5 (vm-5s host-c -> host-a)",
 	}
-	if diff := cmp.Diff(moves.Changes(&v, plan, pairs), want); diff != "" {
+	if diff := cmp.Diff(ft.JoinReasons("\n", moves.Changes(&v, plan, pairs)...).String(), strings.Join(want, "\n")); diff != "" {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
 	w.hosts["host-d"].state = ft.StateAlive
 	v = w.view()
-	if got := strings.Join(moves.Changes(&v, plan, pairs), "\n"); !strings.Contains(got, "host-e is in rack fd1, and so is the primary of vm-2: move 2") {
+	if got := ft.JoinReasons("\n", moves.Changes(&v, plan, pairs)...).String(); !strings.Contains(got, "host-e is in rack fd1, and so is the primary of vm-2: move 2") {
 		t.Errorf("a label has changed: %q", got)
 	}
 }
@@ -87,7 +87,7 @@ func TestChangesStayReadable(t *testing.T) {
 		w.put(fmt.Sprintf("db-%02ds", i), "host-e")
 	}
 	v = w.view()
-	if got := moves.Changes(&v, plan, pairs); len(got) != 11 || got[10] != "and 5 more" {
+	if got := moves.Changes(&v, plan, pairs); len(got) != 11 || got[10].String() != "and 5 more" {
 		t.Errorf("got %q, want ten lines and how many more", got)
 	}
 }

@@ -162,7 +162,7 @@ func TestAPauseHoldsARestartButNotAnOperatorsFailover(t *testing.T) {
 	w.commit(ledger.Entry{Kind: ledger.EntryPause})
 	w.shows(crashed)
 	w.wantRemedy(ft.RemedyOperator, 0)
-	if p := w.verdict(); p.WhyUnsafe()+p.ForceReason != "" {
+	if p := w.verdict(); !p.Safe() || !p.ForceReason.IsZero() {
 		t.Errorf("%+v: want that an operator may fail it over", p)
 	}
 	w.commit(ledger.Entry{Kind: ledger.EntryResume})

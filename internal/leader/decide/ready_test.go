@@ -129,7 +129,7 @@ func TestARefusalForAMirroredGuestDoesNotSpeakOfCOLO(t *testing.T) {
 	w := mirrorWorld(t, leader.FailoverAuto)
 	w.replica(outdatedInstance)
 	w.loses()
-	if got, want := w.verdict().WhyUnsafe(), "it has no current replica; the one on host-b is outdated"; got != want {
+	if got, want := w.verdict().WhyUnsafe().String(), "it has no current replica; the one on host-b is outdated"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

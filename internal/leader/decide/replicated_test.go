@@ -164,7 +164,7 @@ func TestNoPromotion(t *testing.T) {
 					w.ledger.Compliance = ft.ComplianceHistory{}
 				}
 			}
-			if p := w.judge3(); !strings.Contains(p.WhyUnsafe().String(), tt.unsafe) || !strings.Contains(p.ForceReason.String(), tt.insist) || p.WhyUnsafe()+p.ForceReason == "" {
+			if p := w.judge3(); !strings.Contains(p.WhyUnsafe().String(), tt.unsafe) || !strings.Contains(p.ForceReason.String(), tt.insist) || p.Safe() && p.ForceReason.IsZero() {
 				t.Errorf("%+v: want unsafe %q, insist %q", p, tt.unsafe, tt.insist)
 			}
 		})

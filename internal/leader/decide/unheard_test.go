@@ -178,7 +178,7 @@ func TestFailoverFromAHostThatAnswers(t *testing.T) {
 					began = apart
 				}
 			}
-			if p := w.verdict(); began != tt.begins || !strings.Contains(p.WhyUnsafe()+p.ForceReason, tt.refusal) {
+			if p := w.verdict(); began != tt.begins || !strings.Contains(p.WhyUnsafe().String()+p.ForceReason.String(), tt.refusal) {
 				t.Errorf("it begins after %v: %+v; want %v, and %q", began, p, tt.begins, tt.refusal)
 			}
 			if tt.begins > 0 && !slices.Contains(w.step(), "promote web at host-b") {

@@ -83,7 +83,7 @@ func (s *scene) ordered(st *ft.OrderStatus) {
 func told(v ft.View) []string {
 	var out []string
 	if !v.Unsettled.IsZero() {
-		out = append(out, "unsettled: "+v.Unsettled)
+		out = append(out, "unsettled: "+v.Unsettled.String())
 	}
 	for _, a := range v.Alarms {
 		out = append(out, fmt.Sprintf("%s %s%s: %s", a.Code, a.Host, a.Pair, a.Text))

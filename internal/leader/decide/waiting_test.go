@@ -65,7 +65,7 @@ func TestWhatIsWaitedFor(t *testing.T) {
 			w.step()
 			got := ""
 			for _, x := range w.state.Waiting {
-				got += x.Text
+				got += x.Text.String()
 			}
 			if got != tt.want {
 				t.Errorf("%s\nwant %s", got, tt.want)

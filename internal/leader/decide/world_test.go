@@ -176,6 +176,9 @@ func (w *world) step() []string {
 	w.state.Ledger, w.state.Settings = w.ledger.Clone(), w.with
 	s, actions := Step(w.now, w.state, v)
 	w.state = s
+	if len(actions) > 0 { // Most Steps only let time pass, and a status costs more than a Step.
+		w.checkLevelsOfReasons(v)
+	}
 	var said []string
 	for _, a := range actions {
 		if e := a.Propose; e != nil {

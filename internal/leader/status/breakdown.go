@@ -1,6 +1,8 @@
 package status
 
 import (
+	"cmp"
+
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/reasons"
 )
@@ -33,14 +35,11 @@ func (c *statusBuilder) describeBreakdown() {
 		code, remedy = ft.AlarmIOError, reasons.StopAndFailOver.With(guest.Name)
 	case domain.Transient:
 		remedy = reasons.RepairHostOrRecreate.With()
+		guest.Help = virsh("destroy", c.domain)
 	case domain.Breakdown == ft.BreakdownHangInJob:
 		remedy = reasons.RestartIfJobStalls.With(guest.Name)
 	}
-	if remedy.Has(reasons.RepairHostOrRecreate) {
-		guest.Help = virsh("destroy", c.domain)
-	} else {
-		guest.Help.Line = commandOf(remedy)
-	}
+	guest.Help = cmp.Or(guest.Help, ft.Command{Line: commandOf(remedy)})
 	alarm := reasons.BreakdownNeedsOperator.With(guest.Name, guest.Explanation.Reason, obstacle, remedy)
 	c.breakdownAlarms = append(c.breakdownAlarms, ft.Alarm{Code: code, Host: guest.Host, Pair: guest.Pair, Text: alarm.String()})
 }

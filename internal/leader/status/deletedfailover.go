@@ -19,18 +19,18 @@ func revivedAlarms(c *assess.Cluster) (all []ft.Alarm) {
 		if f == nil || f.End() != ft.EndPromoted || f.Kind().Planned() {
 			continue
 		}
-		if message := revivedText(c.View, *f); !message.IsZero() {
+		if message := revivedAlarm(c.View, *f); !message.IsZero() {
 			all = append(all, ft.Alarm{Code: ft.AlarmRevived, Host: f.To, Pair: f.Pair, Text: message.String()})
 		}
 	}
 	return all
 }
 
-// revivedText returns the alarm if a completed failover has started a deleted guest, and otherwise no reason. The
+// revivedAlarm returns the alarm if a completed failover has started a deleted guest, and otherwise no reason. The
 // alarm lasts while the old host reports the deletion, and afterwards while another guest of the same name runs. If the leader
 // learned of the deletion only after the failover, the alarm requires such a namesake, because an administrator may just have
 // removed the stale definition on the old host.
-func revivedText(v *ft.View, f ft.Failover) ft.Reason {
+func revivedAlarm(v *ft.View, f ft.Failover) ft.Reason {
 	isRecent := reported.ReportsDeletion(v.Host(f.From), f.UUID)
 	to := v.Host(f.To)
 	if !f.Deleted && !isRecent || !reported.IsReporting(to) {

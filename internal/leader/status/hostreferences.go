@@ -1,7 +1,6 @@
 package status
 
 import (
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/allowedhosts"
@@ -38,7 +37,7 @@ func noPlaceAdvice(c *assess.Cluster, p *ft.Pair) ft.Reason {
 	if why.IsZero() {
 		return ft.Reason{}
 	}
-	return reasons.AllowedHostsLeaveNoPlace.With(why, text.Shell(p.Called()))
+	return reasons.AllowedHostsLeaveNoPlace.With(why, p.Called())
 }
 
 // restrictedRuleAlarms returns an alarm for each standing rule whose allowed hosts leave no place for a replica.

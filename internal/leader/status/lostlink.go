@@ -36,5 +36,5 @@ func lostLinkAdvice(c *assess.Cluster, pair string) ft.Reason {
 	if a.Target().IsReported() && a.Target().IsReady() && len(a.Target().Guest.DeadEnds) == 0 {
 		repair = reasons.CheckCableOrSwitchOver.With(a.Target().Host.Host, a.Primary().Guest.Name)
 	}
-	return reasons.StaysWithoutLink.With(err, repair)
+	return reasons.StaysWithoutLink.With(switchover.WhyRefused(err), repair)
 }

@@ -131,15 +131,15 @@ func (c *statusBuilder) findStateOnSilentHost() {
 		guest.SetDetail(reasons.AwaitsReplicaReport.With())
 	case inContact:
 		guest.State = ft.ServiceRunning
-		guest.SetReason(reasons.ReplicaInContact.With(c.silenceText()))
+		guest.SetReason(reasons.ReplicaInContact.With(c.silenceReason()))
 	case lostContact && guest.State == ft.ServiceUnknown && unreachable:
 		guest.State = ft.ServiceDown
 		guest.SetReason(reasons.HostAndGuestSilent.With(guest.Explanation.Reason))
 	}
 }
 
-// silenceText says what does not respond on the guest's host.
-func (c *statusBuilder) silenceText() ft.Reason {
+// silenceReason says what does not respond on the guest's host.
+func (c *statusBuilder) silenceReason() ft.Reason {
 	host := c.guestStatus.Host
 	switch {
 	case !c.agentResponds():

@@ -21,7 +21,7 @@ func (c *statusBuilder) judgeSet() (f finding) {
 		f = c.judgeTakeover()
 	}
 	if inSync := ft.CountInSync(c.protection.Replicas); inSync < c.protection.Wanted {
-		f.reason = ft.JoinReasons("; ", c.shortfallText(inSync), f.reason)
+		f.reason = ft.JoinReasons("; ", c.shortfall(inSync), f.reason)
 	} else if _, crowded := c.cluster.State.CrowdedSince[c.pairStatus.Name]; crowded && f.reason.IsZero() {
 		f.reason = reasons.ReplicasCrowded.With()
 	}
@@ -37,8 +37,8 @@ func (c *statusBuilder) isUsefulReplica(r ft.ReplicaStatus) bool {
 	return c.assessment.PairInView() == nil || planner.AreApart(c.cluster.View.Snapshot.Policy, c.assessment.PairInView(), &own.Host, &other.Host)
 }
 
-// shortfallText describes how many of its replicas the guest has, and what is wrong with the next one.
-func (c *statusBuilder) shortfallText(inSync int) ft.Reason {
+// shortfall describes how many of its replicas the guest has, and what is wrong with the next one.
+func (c *statusBuilder) shortfall(inSync int) ft.Reason {
 	why := c.cluster.State.Repairs[c.pairStatus.Name].WaitReason
 	if inSync < len(c.protection.Replicas) { // the replicas that are in sync come first
 		why = c.protection.Replicas[inSync].Why

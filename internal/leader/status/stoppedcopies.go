@@ -47,7 +47,7 @@ func (c *statusBuilder) countCopies() {
 		guest.Replica = ""
 	}
 	if summary.LacksCopy(guest) {
-		guest.AddReason(currentCopiesText(guest.Copies))
+		guest.AddReason(currentCopiesReason(guest.Copies))
 	}
 	if guest.Sync != nil {
 		guest.SetDetail(reasons.CopyProgress.With(guest.Sync.Percent))
@@ -93,7 +93,7 @@ func (c *statusBuilder) keepsReplica(host ft.HostID) bool {
 	return justSwitched || !reported.IsReporting(c.cluster.View.Host(host))
 }
 
-func currentCopiesText(hosts []ft.HostID) ft.Reason {
+func currentCopiesReason(hosts []ft.HostID) ft.Reason {
 	switch len(hosts) {
 	case 0:
 		return reasons.NoCurrentCopy.With()

@@ -119,6 +119,3 @@ func sentences(a, b string) string {
 	}
 	return joined(a, ". ", b)
 }
-
-// SwitchingTo is the start of the detail of a guest whose switchover is proceeding normally.
-const SwitchingTo = "switching to "

@@ -17,6 +17,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/status"
@@ -85,7 +86,7 @@ func (m made) fill(s *ft.Status) {
 		g.Wanted, g.Replicas = 2, []ft.ReplicaStatus{{Host: g.Replica, InSync: true}, {Host: "host-5", InSync: true}}
 	}
 	for _, g := range summary.Find(s, "база") {
-		g.SwitchingTo, g.Detail = g.Replica, summary.SwitchingTo+string(g.Replica)
+		g.SwitchingTo, g.Detail = g.Replica, reasons.SwitchingOver.With(g.Replica).String()
 	}
 	for _, g := range summary.Find(s, "mail") {
 		g.Sync = &ft.GuestSync{Percent: 41, LeftS: 190}
