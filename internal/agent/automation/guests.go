@@ -53,7 +53,7 @@ func (s *Service) findGuest(ctx context.Context, name string) (ft.Status, ft.Gue
 func guestOf(status *ft.Status, g *ft.GuestStatus, pair *ft.PairStatus) published.Guest {
 	guest := published.Guest{
 		Name: g.Name, UUID: g.UUID, State: string(g.State), Host: string(g.Host), Protection: string(g.Protection), Kind: g.Kind,
-		Replicas: []published.Replica{}, Problem: g.Reason,
+		Replicas: []published.Replica{}, Problem: g.Reason, ReasonCodes: g.ReasonCodes,
 	}
 	publishOptions(&guest, optionsOf(g, pair), status.Called)
 	if g.Sync != nil {

@@ -40,6 +40,7 @@ type Guest struct {
 	PreferredHost  string    `json:"preferred_host,omitempty" doc:"The host on which the guest should normally run."`
 	NoClients      bool      `json:"no_clients,omitempty" doc:"Whether the guest's protection states that no client needs its address."`
 	Problem        string    `json:"problem,omitempty" doc:"Why the guest is not running, or what is wrong with its protection, in a sentence."`
+	ReasonCodes    []string  `json:"reason_codes,omitempty" doc:"The codes of the reasons for the problem, followed by those that say what happens next. Newer versions may add values."`
 }
 
 // Replica is a copy of a guest on another host.
