@@ -41,8 +41,9 @@ type Change struct {
 
 // IsZero reports whether nothing needs to change.
 func (c Change) IsZero() bool {
-	changesServer := c.Invite != "" || c.Vote != "" || c.Demote != "" || c.Remove != ""
-	return !changesServer && !c.HandOver && c.Wait.IsZero()
+	adds := c.Invite != "" || c.Vote != ""
+	removes := c.Demote != "" || c.Remove != "" || c.HandOver
+	return !adds && !removes && c.Wait.IsZero()
 }
 
 // Next returns the next change towards the wanted voters. It adds new hosts before it removes others. It makes a change only if

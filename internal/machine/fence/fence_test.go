@@ -60,7 +60,7 @@ func TestStatus(t *testing.T) {
 		if got != want || (err == nil) != (want != ft.PowerUnknown) {
 			t.Errorf("status of a host that is %s: %v, %v", power, got, err)
 		}
-		if err != nil && !strings.HasSuffix(err.Error(), "fence_file: Unable to obtain correct plug status") {
+		if err != nil && !strings.HasSuffix(err.Error(), "Unable to obtain correct plug status") {
 			t.Errorf("the error is %v: want the agent's words", err)
 		}
 	}

@@ -88,7 +88,7 @@ func TestTheNextLeaderFinishesWhatARuleHasBegun(t *testing.T) {
 
 func TestARuleFollowsTheResultOfItsOperation(t *testing.T) {
 	failed := func(ago time.Duration, cause ft.Cause) ledger.Task {
-		fault := &ft.Fault{Cause: cause, Text: "web cannot be protected: no host"}
+		fault := &ft.Fault{Cause: cause, Text: "no host"}
 		return ledger.Task{Guest: "web", UUID: "uuid-web", AuditInfo: ft.AuditInfo{By: ft.RuleBy, At: now.Add(-ago)}, Ended: now.Add(-ago), Error: ledger.TaskErrorOf(fault)}
 	}
 	tests := []struct {
