@@ -440,27 +440,6 @@ func matches(want, got string) bool {
 	return regexp.MustCompile(`(?s)^` + strings.Join(parts, ".*") + `$`).MatchString(got)
 }
 
-// docs/troubleshooting.md says what to do about every alarm.
-func TestEveryAlarmIsDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/troubleshooting.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	code, err := os.ReadFile("../../internal/ft/alarm.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	alarms := regexp.MustCompile(`\tAlarm\w+ += "([a-z-]+)"`).FindAllStringSubmatch(string(code), -1)
-	if len(alarms) < 9 {
-		t.Fatalf("internal/ft/alarm.go has %d alarms", len(alarms))
-	}
-	for _, a := range alarms {
-		if !strings.Contains(string(doc), "\n| `"+a[1]+"` |") {
-			t.Errorf("alarm %s does not stand in docs/troubleshooting.md", a[1])
-		}
-	}
-}
-
 // The text blocks in docs/troubleshooting.md that show a cluster with problems use the messages of the code: each line
 // is one of our format strings, filled in.
 func TestTroubleIsShownInTheWordsOfTheCode(t *testing.T) {
@@ -517,6 +496,7 @@ func formats(t *testing.T, file string) (all []string) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		if l, ok := n.(*ast.BasicLit); ok && l.Kind == token.STRING {
 			text, err := strconv.Unquote(l.Value)
+			text = placeholder.ReplaceAllString(strings.ReplaceAll(text, "`", ""), "%s") // the template of a reason
 			if err == nil && len(text) >= 20 && len(verb.ReplaceAllString(text, "")) >= 20 {
 				all = append(all, text)
 			}

@@ -19,7 +19,7 @@ var endsIt = regexp.MustCompile(strings.Join([]string{
 	`another kind of protection`,           // mirroring and COLO have nothing in common
 	`contains the state of its protection`, // it is to be in a replicated pair instead
 	`repeat ftctl unprotect`,               // the owner has begun that
-	`hint := .*unprotect %s", text.Shell\(r.Guest\)`,                    // a restored copy is to be removed
+	`was not removed, because it is protected`,                          // a restored copy is to be removed
 	`need no|repeats a first copy|first start after|first release made`, // these are no advice
 }, "|"))
 

@@ -24,14 +24,17 @@ const otherKindsFile = "testdata/other-kinds.txt"
 var (
 	// forOwners are the folders that write what an owner reads. Errors from the others begin with what they were doing, as usual in Go.
 	forOwners = []string{"agent", "ctl", "fdmatrix", "ft", "host", "leader", "livemigrate", "monitor", "planner"}
-	// notMessages are the files with JSON, the texts of released programs, the help of the metrics, and what the ledger tells the leader.
-	notMessages = regexp.MustCompile(`snapshotcanonical|peer/text|metrics/table|ledger/(failover|run)|ownership/invariants|_test\.go`)
+	// notMessages are the files with JSON, the fake agent, the texts of released programs, the help of the metrics and alarms,
+	// and what the ledger tells the leader.
+	notMessages = regexp.MustCompile(`snapshotcanonical|agent/agenttest/|peer/text|metrics/table|ft/alarmcodes|ledger/(failover|run)|ownership/invariants|_test\.go`)
 	// otherKind finds a file or a message that is not about mirrored guests.
 	otherKind = regexp.MustCompile(`(?i)colo\b|replicated|promot|pairs?(set)?\.go|matrix|snapshot(set|validate)`)
 	// notWords are the names of commands and flags.
 	notWords = regexp.MustCompile(`ftctl (drill )?pairs?\b|--primaries`)
 	roles    = regexp.MustCompile(`(?i)\bprimar(y|ies)\b`)
 	verb     = regexp.MustCompile(`%(\[\d\])?[-+#.\d]*[a-zA-Z]`)
+	// placeholder is where the template of a reason takes a value.
+	placeholder = regexp.MustCompile(`\{\w+\}`)
 	// beforeCommand is a colon that is no link of a chain.
 	beforeCommand = regexp.MustCompile(`: (ftctl|virsh|systemctl|chmod|chown) |\(default: `)
 )
@@ -93,7 +96,7 @@ func TestTheTimesInTheMessagesOfAgents(t *testing.T) {
 	}
 }
 
-// message is a text in the code. A value that is added to it with + appears as %s.
+// message is a text in the code. A value that is added to it with +, or that a reason takes, appears as %s.
 type message struct {
 	at   token.Position
 	text string
@@ -109,7 +112,7 @@ func messagesInTheCode(t *testing.T) (all []message) {
 			}
 			code, err := parser.ParseFile(files, path, nil, 0)
 			if err == nil {
-				all = append(all, messagesIn(files, code)...)
+				all = append(all, withoutMarkup(messagesIn(files, code), code.Name.Name)...)
 			}
 			return err
 		})
@@ -119,6 +122,17 @@ func messagesInTheCode(t *testing.T) (all []message) {
 	}
 	if len(all) < 2000 {
 		t.Fatalf("only %d messages were found", len(all))
+	}
+	return all
+}
+
+// withoutMarkup turns the templates in the catalogue of reasons into format strings. It leaves those of other packages alone.
+func withoutMarkup(all []message, pkg string) []message {
+	if pkg != "reasons" {
+		return all
+	}
+	for i := range all {
+		all[i].text = placeholder.ReplaceAllString(strings.ReplaceAll(all[i].text, "`", ""), "%s")
 	}
 	return all
 }

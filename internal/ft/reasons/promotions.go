@@ -25,9 +25,9 @@ var (
 	AwaitsSharedDisks = critical("awaits-shared-disks",
 		"{guest} is waiting for {host}, which was lost and may be using its shared disks. Bring {host} back; or make sure that it is off, and run `ftctl forget {host}`")
 	TargetPausedWithoutMetadata = critical("target-paused-without-metadata",
-		"the failover of {guest} is blocked, because it is paused on {host} without ftagent's metadata. "+
-			"Run `virsh resume {guest}` there, or if that fails, `virsh destroy {guest}`, which loses its memory")
-	FailoverAwaitsRepair = critical("failover-awaits-repair", "{guest} is down, because {why}. Repair either host, and run `ftctl start {guest}`")
+		"the failover of {guest} is blocked, because it is paused on {host} without ftagent's metadata")
+	ResumeOrDestroyTarget = note("resume-or-destroy-target", "Run `virsh resume {guest}` there, or if that fails, `virsh destroy {guest}`, which loses its memory")
+	FailoverAwaitsRepair  = critical("failover-awaits-repair", "{guest} is down, because {why}. Repair either host, and run `ftctl start {guest}`")
 )
 
 // What a guest waits for in the order of starts.

@@ -50,7 +50,7 @@ func PublishNoPoints(s *ft.Status, v *ft.View, archives []ft.Archive) {
 			return a.Guests[guest.UUID].Points > 0 || slices.Contains(a.Ended, guest.Name)
 		})
 		if at >= 0 {
-			message := reasons.BackupsEnded.With(guest.Name, archives[at].Name, why).String()
+			message := ft.JoinReasons(". ", reasons.BackupsEnded.With(guest.Name, archives[at].Name, why), reasons.DeleteOldPoints.With()).String()
 			s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Pair: cmp.Or(guest.Pair, guest.Name), Text: message})
 		}
 	}

@@ -198,7 +198,7 @@ func (p *promoter) pausedWithoutMetadata(f ft.Failover) ft.Reason {
 	if g := to.Guest(f.UUID); g == nil || g.Pair != nil || g.State != ft.GuestPaused {
 		return ft.Reason{}
 	}
-	return reasons.TargetPausedWithoutMetadata.With(f.Domain, f.To)
+	return ft.JoinReasons(". ", reasons.TargetPausedWithoutMetadata.With(f.Domain, f.To), reasons.ResumeOrDestroyTarget.With(f.Domain))
 }
 
 // isStuck reports whether an agent has paused a primary, its own disk has failed, or its protection has been degraded for several seconds.

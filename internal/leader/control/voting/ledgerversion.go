@@ -179,7 +179,7 @@ func (a *Aligner) DamagedVoterAlarms() (out []ft.Alarm) {
 	for _, h := range voters.Want {
 		// NotVotingReason is the reason why a voter's copy is unusable, and Full the reason why it cannot write to its disk.
 		if state := voters.Hosts[h]; state.NotVotingReason != "" && a.core.ReportOf(h).Full == "" {
-			why := reasons.VoterDamaged.With(state.NotVotingReason, h)
+			why := ft.JoinReasons("; ", reasons.VoterDamaged.With(state.NotVotingReason), reasons.VoterGetsNewCopy.With(h))
 			out = append(out, ft.Alarm{Code: ft.AlarmVoters, Host: h, Text: why.String()})
 		}
 	}
