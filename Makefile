@@ -49,7 +49,7 @@ lab-demo: ## run both demos on real libvirt and QEMU, installing the required pa
 	@$(GO) build -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftagent ./cmd/ftctl ./test/demo
 	@exec bin/demo -lab test/lab
 
-docs: ## generate docs/configuration.md, docs/formats.md, docs/metrics.md and docs/openapi.json from the code
+docs: ## generate docs/configuration.md, docs/formats.md, docs/metrics.md, docs/reasons.md and docs/openapi.json from the code
 	$(GO) run ./packaging/gen -docs docs
 
 fmt: ## format the Go code

@@ -28,7 +28,11 @@ func writeDocs(dir string) error {
 	if err != nil {
 		return err
 	}
-	for name, text := range map[string]string{configFile: configDoc(), metricsFile: metricsDoc(), formatsFile: formats, schemaFile: schema, openAPIFile: string(api.OpenAPI())} {
+	pages := map[string]string{
+		configFile: configDoc(), metricsFile: metricsDoc(), reasonsFile: reasonsDoc(),
+		formatsFile: formats, schemaFile: schema, openAPIFile: string(api.OpenAPI()),
+	}
+	for name, text := range pages {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ import (
 
 // The committed references match the code.
 func TestReferences(t *testing.T) {
-	for file, want := range map[string]string{configFile: configDoc(), metricsFile: metricsDoc(), openAPIFile: string(api.OpenAPI())} {
+	for file, want := range map[string]string{configFile: configDoc(), metricsFile: metricsDoc(), reasonsFile: reasonsDoc(), openAPIFile: string(api.OpenAPI())} {
 		got, err := os.ReadFile(filepath.Join("..", "..", "docs", file))
 		if err != nil {
 			t.Fatal(err)
@@ -63,7 +63,7 @@ func keysOf(text string) (rows []string) {
 
 // The table of formats has every XML namespace that is written into the metadata of guests.
 func TestEveryNamespaceIsListed(t *testing.T) {
-	files, err := filepath.Glob(filepath.Join("..", "..", "internal", "machine", "virt", "*.go"))
+	files, err := filepath.Glob(filepath.Join("..", "..", "internal", "machine", "virtxml", "*", "*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -68,7 +68,7 @@ mentioned here, is in */usr/share/doc/ftagent/docs*. **ftctl**(1) lists all comm
 // guide lists the documents in docs/ that make up the manual page ftagent(7).
 var guide = []string{
 	"troubleshooting.md", "protect.md", "daily.md", "web.md", "rules.md", "apply.md", "failover.md", "maintain.md", "change.md", "backup.md", "archive.md", "restore.md", "applications.md", "archive-copy.md",
-	"devices.md", "networking.md", "colo.md", "pairs.md", "operations.md", "hosts.md", "upgrade.md", "small-site.md", "fencing.md", "access.md", "security.md",
+	"devices.md", "networking.md", "colo.md", "pairs.md", "operations.md", "hosts.md", "upgrade.md", "small-site.md", "fencing.md", "access.md", "security.md", reasonsFile,
 }
 
 const guideTail = `
