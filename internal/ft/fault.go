@@ -78,9 +78,25 @@ type Fault struct {
 	// operation; `changed`: the operation would no longer do what was shown.
 	Cause Cause  `json:"cause,omitempty"`
 	Field string `json:"field,omitempty"` // the key of the request that the agent does not know
+	// ReasonCodes has the codes of the reasons in `error`, the outermost first. Omitted if it has none.
+	ReasonCodes []string `json:"reason_codes,omitempty"`
 }
 
 func (f *Fault) Error() string { return f.Text }
+
+// Unapplied returns a copy of the fault that guarantees that the request has changed nothing.
+func (f *Fault) Unapplied() *Fault {
+	unapplied := *f
+	unapplied.NotApplied = true
+	return &unapplied
+}
+
+// WithCause returns a copy of the fault that has a cause.
+func (f *Fault) WithCause(cause Cause) *Fault {
+	caused := *f
+	caused.Cause = cause
+	return &caused
+}
 
 // HasCode reports whether err is a fault with this code.
 func HasCode(err error, code FaultCode) bool {

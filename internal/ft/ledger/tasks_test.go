@@ -29,7 +29,7 @@ func TestTheLedgerKeepsRunningTasksAndTheLatestResults(t *testing.T) {
 		t.Errorf("got %d events that end with %+v, want one for each result", len(l.Events), last)
 	}
 	l.Events = nil
-	store(Task{ID: "slow", Text: "protect web", Ended: time.Unix(1000, 0), Error: &ft.Fault{Text: "replaced"}})
+	store(Task{ID: "slow", Text: "protect web", Ended: time.Unix(1000, 0), Error: &TaskError{Text: "replaced"}})
 	store(Task{ID: "slow", Ended: time.Unix(1001, 0)})
 	store(Task{ID: "0", Ended: time.Unix(1002, 0)})
 	if first := l.Tasks[0]; first.Error == nil || len(l.Tasks) != endedTasksMax || l.Tasks[len(l.Tasks)-1].ID == "0" {
@@ -44,7 +44,7 @@ func TestTheLedgerKeepsRunningTasksAndTheLatestResults(t *testing.T) {
 func TestTheEndOfATaskOfVersion5IsAppliedAsAReplacement(t *testing.T) {
 	all, begun := WithTask(nil, Task{ID: "t", Action: "stop", Guest: "web", Request: "{}", State: "{}", Text: "stop web", Notes: []string{"a note"}}, 1)
 	update := all[0]
-	update.Ended, update.Error = time.Unix(1, 0), &ft.Fault{Text: "not resumed"}
+	update.Ended, update.Error = time.Unix(1, 0), &TaskError{Text: "not resumed"}
 	all, ended := WithTask(all, update, 2)
 	if !reflect.DeepEqual(all, []Task{update}) {
 		t.Errorf("got %+v, want %+v", all, update)

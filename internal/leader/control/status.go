@@ -2,14 +2,15 @@ package control
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/gossip"
 	"ftagent/internal/leader/archives"
@@ -66,8 +67,8 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	s.Leader = &v.Leadership.Leader
 	s.Term = v.Leadership.Term
 	s.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
-	s.Settled = v.Unsettled == ""
-	s.Unsettled = v.Unsettled
+	s.Settled = v.Unsettled.IsZero()
+	s.Unsettled = v.Unsettled.String()
 	s.Auto = &ft.AutoStatus{Mode: l.cfg().Policy.Mode, Held: l.Newest().Auto.Held, FailbackS: state.Settings.Auto.Failback.Seconds()}
 	s.Failover = l.failoverTerms(len(v.Hosts))
 	s.DefaultReplicas = l.defaultReplicas()
@@ -87,7 +88,7 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	s.CanFinishUpgrade = l.canFinishUpgrade(committed)
 	s.Rules = committed.Rules
 	s.CountOthers(&v)
-	s.Brake = state.Braking(now)
+	s.Brake = state.Braking(now).String()
 	s.Alarms = append(s.Alarms, status.FailoverAlarms(state, &v.Snapshot)...)
 	s.Alarms = append(s.Alarms, status.UnsupportedAlarms(&v)...)
 	s.Alarms = append(s.Alarms, pause.Alarms(now, state, &v)...)
@@ -133,11 +134,11 @@ func (b API) Run(_ context.Context, id string) (wire.RunView, error) {
 	}
 	run := b.Voter.Ledger().Run
 	if run == nil || id != "current" && run.Plan.ID != id {
-		text := fmt.Sprintf("plan %q has not been applied", id)
+		why := reasons.PlanNotApplied.With(strconv.Quote(id))
 		if id == "current" {
-			text = "no plan has been applied yet"
+			why = reasons.NoPlanApplied.With()
 		}
-		return wire.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: text, Hint: "apply one with: ftctl rebalance"}
+		return wire.RunView{}, why.Fault(ft.FaultInput)
 	}
 	return l.runView(run), nil
 }
@@ -146,7 +147,7 @@ func (b API) Run(_ context.Context, id string) (wire.RunView, error) {
 func (l *Controller) runView(run *ft.Run) wire.RunView {
 	progress := wire.RunView{Run: *run, Orders: []ft.OrderStatus{}}
 	v := view.BuildHosts(l.Inputs())
-	progress.Held = l.HoldReason(&v)
+	progress.Held = l.HoldReason(&v).String()
 	if plans.MayFollow(run, l.settings(), time.Now()) { // Only then are the guests needed.
 		whole, _ := l.SharedView()
 		progress.RepairedUntil = plans.RepairedUntil(run, l.settings(), whole.Snapshot, time.Now())

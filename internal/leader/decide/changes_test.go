@@ -41,12 +41,12 @@ func TestChangesNamesThemAll(t *testing.T) {
 		"host-c has too little free capacity: memory 512 MiB short: move 4 (vm-4s host-a -> host-c)",
 		"host-d, where the primary of vm-5 runs, is dead: move 5 (vm-5s host-c -> host-a)",
 	}
-	if diff := cmp.Diff(moves.Changes(&v, plan, pairs), want); diff != "" {
+	if diff := cmp.Diff(ft.JoinReasons("\n", moves.Changes(&v, plan, pairs)...).String(), strings.Join(want, "\n")); diff != "" {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
 	w.hosts["host-d"].state = ft.StateAlive
 	v = w.view()
-	if got := strings.Join(moves.Changes(&v, plan, pairs), "\n"); !strings.Contains(got, "host-e is in rack fd1, and so is the primary of vm-2: move 2") {
+	if got := ft.JoinReasons("\n", moves.Changes(&v, plan, pairs)...).String(); !strings.Contains(got, "host-e is in rack fd1, and so is the primary of vm-2: move 2") {
 		t.Errorf("a label has changed: %q", got)
 	}
 }
@@ -57,7 +57,7 @@ func TestChangesCountsCapacityOnce(t *testing.T) {
 	plan := ft.Plan{ID: "p-1", Moves: []ft.Move{move(1, "vm-4", "host-a", "host-c"), move(2, "vm-1", "host-b", "host-c")}}
 	w.hosts["host-c"].free = ft.Resources{CPU: 8, MemoryMiB: 1536}
 	v := w.view()
-	if got := moves.Changes(&v, plan, w.pairs()); len(got) != 1 || !strings.Contains(got[0], "512 MiB short: move 2") {
+	if got := moves.Changes(&v, plan, w.pairs()); len(got) != 1 || !strings.Contains(got[0].String(), "512 MiB short: move 2") {
 		t.Errorf("got %q, want the second move short of 512 MiB", got)
 	}
 	plan.Moves[1].After = []int{1}
@@ -79,7 +79,7 @@ func TestChangesStayReadable(t *testing.T) {
 	pairs := w.pairs()
 	w.hosts["host-f"].state = ft.StateDead
 	v := w.view()
-	if got := moves.Changes(&v, plan, pairs); len(got) != 1 || strings.Count(got[0], "->") != 15 {
+	if got := moves.Changes(&v, plan, pairs); len(got) != 1 || strings.Count(got[0].String(), "->") != 15 {
 		t.Errorf("got %q, want one line with 15 moves", got)
 	}
 	w.hosts["host-f"].state = ft.StateAlive
@@ -87,7 +87,7 @@ func TestChangesStayReadable(t *testing.T) {
 		w.put(fmt.Sprintf("db-%02ds", i), "host-e")
 	}
 	v = w.view()
-	if got := moves.Changes(&v, plan, pairs); len(got) != 11 || got[10] != "and 5 more" {
+	if got := moves.Changes(&v, plan, pairs); len(got) != 11 || got[10].String() != "and 5 more" {
 		t.Errorf("got %q, want ten lines and how many more", got)
 	}
 }

@@ -56,7 +56,7 @@ func TestAHostWhoseReportIsOldIsSuspect(t *testing.T) {
 		w := requiredWorld(t)
 		w.hosts["host-e"].silent, w.hosts["host-e"].held = true, held
 		w.after(16 * time.Second)
-		if v := w.view(); reported.HostByName(&v, "host-e").State != ft.StateSuspect || (v.Unsettled == "") != held {
+		if v := w.view(); reported.HostByName(&v, "host-e").State != ft.StateSuspect || (v.Unsettled.IsZero()) != held {
 			t.Errorf("held %v: it is %v, and plans wait for %q", held, reported.HostByName(&v, "host-e").State, v.Unsettled)
 		}
 	}
@@ -178,7 +178,7 @@ func TestFailoverFromAHostThatAnswers(t *testing.T) {
 					began = apart
 				}
 			}
-			if p := w.verdict(); began != tt.begins || !strings.Contains(p.WhyUnsafe()+p.ForceReason, tt.refusal) {
+			if p := w.verdict(); began != tt.begins || !strings.Contains(p.WhyUnsafe().String()+p.ForceReason.String(), tt.refusal) {
 				t.Errorf("it begins after %v: %+v; want %v, and %q", began, p, tt.begins, tt.refusal)
 			}
 			if tt.begins > 0 && !slices.Contains(w.step(), "promote web at host-b") {

@@ -82,8 +82,8 @@ func (s *scene) ordered(st *ft.OrderStatus) {
 // told returns the view as lines: first the alarms, then the pairs with their hosts.
 func told(v ft.View) []string {
 	var out []string
-	if v.Unsettled != "" {
-		out = append(out, "unsettled: "+v.Unsettled)
+	if !v.Unsettled.IsZero() {
+		out = append(out, "unsettled: "+v.Unsettled.String())
 	}
 	for _, a := range v.Alarms {
 		out = append(out, fmt.Sprintf("%s %s%s: %s", a.Code, a.Host, a.Pair, a.Text))

@@ -65,7 +65,7 @@ func TestWhatIsWaitedFor(t *testing.T) {
 			w.step()
 			got := ""
 			for _, x := range w.state.Waiting {
-				got += x.Text
+				got += x.Text.String()
 			}
 			if got != tt.want {
 				t.Errorf("%s\nwant %s", got, tt.want)
@@ -97,7 +97,7 @@ func TestWhatToLookAt(t *testing.T) {
 			w.dies("host-e")
 			w.after(time.Minute)
 			w.step()
-			if p := w.state.Offers; len(p) != 1 || strings.HasPrefix(p[0].CheckAdvice, "web may still be running on host-e. First check whether host-e has power") != tt.look {
+			if p := w.state.Offers; len(p) != 1 || strings.HasPrefix(p[0].CheckAdvice.String(), "web may still be running on host-e. First check whether host-e has power") != tt.look {
 				t.Errorf("%+v", p)
 			}
 		})

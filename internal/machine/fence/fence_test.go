@@ -60,7 +60,7 @@ func TestStatus(t *testing.T) {
 		if got != want || (err == nil) != (want != ft.PowerUnknown) {
 			t.Errorf("status of a host that is %s: %v, %v", power, got, err)
 		}
-		if err != nil && !strings.HasSuffix(err.Error(), "fence_file: Unable to obtain correct plug status") {
+		if err != nil && !strings.HasSuffix(err.Error(), "Unable to obtain correct plug status") {
 			t.Errorf("the error is %v: want the agent's words", err)
 		}
 	}
@@ -70,7 +70,7 @@ func TestWhatIsMissingIsSaid(t *testing.T) {
 	r := newRig(t)
 	d := r.device("")
 	d.Options = nil
-	if _, err := r.Status(t.Context(), "host-b", d); err == nil || !strings.HasSuffix(err.Error(), "fence_file: Failed: You have to enter fence address") {
+	if _, err := r.Status(t.Context(), "host-b", d); err == nil || err.Error() != "Failed: You have to enter fence address" {
 		t.Errorf("status: %v", err)
 	}
 }

@@ -1,7 +1,6 @@
 package loop
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -15,6 +14,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/records"
@@ -125,7 +125,7 @@ type Core struct {
 func New(o Options) *Core { return &Core{o: o, log: o.Log, fences: map[ft.HostID]*fencing{}} }
 
 // ErrNotLeading is returned for a request to a host that is not the leader, typically because it has just lost leadership.
-var ErrNotLeading = &ft.Fault{Code: ft.FaultUnavailable, Text: "this host is no longer the leader", Hint: "try again", NotApplied: true}
+var ErrNotLeading = reasons.NoLongerLeader.With().Fault(ft.FaultUnavailable).Unapplied()
 
 // Begin starts a term, and forgets the reports and replies of any earlier one. The caller must ensure that everything that
 // earlier leaders committed is already in the ledger.
@@ -251,12 +251,12 @@ func (c *Core) RecordMembers(members []ft.Member) {
 	c.members.observe(members, c.o.Now())
 }
 
-// HoldReason returns why no further move may start, or an empty string if moves may start. It also consults the view, which may
+// HoldReason returns why no further move may start, or no reason if moves may start. It also consults the view, which may
 // be newer than the latest step.
-func (c *Core) HoldReason(v *ft.View) string {
+func (c *Core) HoldReason(v *ft.View) ft.Reason {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return cmp.Or(c.newest.HoldReason, v.Unsettled)
+	return ft.FirstReason(c.newest.HoldReason, v.Unsettled)
 }
 
 // ReleaseBrake releases the mass-failure brake, because an operator has confirmed that the hosts are really lost. It returns

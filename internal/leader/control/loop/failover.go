@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -68,15 +68,16 @@ func (c *Core) JudgeIn(view ft.View, pair string, to ft.HostID) (judgement Judge
 		Pair:              pair,
 		Mode:              failoverModeNames[state.Settings.Failover.Mode],
 		Record:            record,
-		LosslessAdvice:    verdict.LosslessAdvice,
+		LosslessAdvice:    verdict.LosslessAdvice.String(),
 		To:                verdict.Failover.To,
-		UnsafeReason:      verdict.WhyUnsafe(),
+		UnsafeReason:      verdict.WhyUnsafe().String(),
 		UnsafeIsTemporary: verdict.BecomesSafe,
-		ForceReason:       verdict.ForceReason,
-		CheckFirst:        verdict.CheckAdvice,
-		SideEffects:       verdict.Changes,
+		ForceReason:       verdict.ForceReason.String(),
+		ReasonCodes:       ft.FirstReason(verdict.WhyUnsafe(), verdict.ForceReason).Codes(),
+		CheckFirst:        verdict.CheckAdvice.String(),
+		SideEffects:       verdict.Changes.String(),
 		PrimaryIsServing:  verdict.Alive,
-		Trouble:           state.Trouble(record),
+		Trouble:           state.Trouble(record).String(),
 	}
 	if protected := v.ProtectedPair(pair); protected != nil || deleted {
 		judgement.Status.Protection = &cmp.Or(protected, &ft.PairView{}).Protection
@@ -102,17 +103,17 @@ func (c *Core) BeginFailover(ctx context.Context, judgement Judgement, r wire.Fa
 	failover.Prefer = r.Switch && r.Prefer
 	// Record the risk, if any, that the operator has accepted with --force.
 	if !failover.Off {
-		failover.Detail = judgement.Verdict.ForceReason
+		failover.Detail = judgement.Verdict.ForceReason.String()
 	}
 	if !planned && judgement.Status.UsesOutdated(r) {
 		failover = judgement.outdated
 		failover.Detail = judgement.Status.Outdated.LossDescription
-		r.Reason = strings.TrimPrefix(r.Reason+"; "+failover.Detail, "; ")
+		r.Reason = ft.JoinReasons("; ", ft.Verbatim(r.Reason), ft.Verbatim(failover.Detail)).String()
 	}
 	switch err := c.Write(ctx, ledger.Entry{Kind: ledger.EntryFailover, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}, Failover: &failover}); {
 	case errors.Is(err, ledger.ErrSuperseded):
 		c.log.Info().Err(err).Str("pair", r.Pair).Msg("the failover was refused")
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: ledger.ErrSuperseded.Error(), Hint: "see ftctl status"}
+		return reasons.FailoverSuperseded.With().Fault(ft.FaultRefused).WithCause(ft.CauseCatchingUp)
 	case err != nil:
 		return WriteFault(err, "the failover has begun")
 	}

@@ -3,10 +3,11 @@ package preflight
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/leader/control/loop"
 	"ftagent/internal/planner"
@@ -50,9 +51,9 @@ func (c *Checker) PlacementRefusal(ctx context.Context, v *ft.View, guest ft.Pai
 }
 
 // CheckPlacement returns an error if the planner finds no host for the secondary of a guest that is about to be protected. It
-// does not contact any host. onlyHost is the only host that the operator allows, or empty for any host.
-func CheckPlacement(v *ft.View, guest ft.Pair, onlyHost ft.HostID) error {
-	snapshot := v.Snapshot
+// does not contact any host.
+func CheckPlacement(v *ft.View, guest ft.Pair, r wire.ProtectRequest) error {
+	snapshot, onlyHost := v.Snapshot, r.To
 	if guest.Mechanism.Has(ft.LockStep) {
 		guest.CacheMiB = guest.Demand.MemoryMiB
 		guest.Demand = guest.Demand.OfSecondary()
@@ -62,14 +63,17 @@ func CheckPlacement(v *ft.View, guest ft.Pair, onlyHost ft.HostID) error {
 	switch {
 	case err == nil && (len(plan.Moves) > 0 || len(plan.Unresolved) == 0):
 		return nil
-	case v.Unsettled != "":
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: "the view is not settled: " + v.Unsettled, Hint: "try again in a moment", NotApplied: true}
+	case !v.Unsettled.IsZero():
+		return reasons.PlacementUnsettled.With(v.Unsettled).Fault(ft.FaultUnavailable).Unapplied()
 	case err != nil:
 		return lookup.BadInput("%v", err)
 	}
 	unresolved := plan.Unresolved[0]
 	hint := withReserveHint(unresolved.Remedy, snapshot, guest.Name, onlyHost)
-	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be protected: %s", guest.Primary.Domain, unresolved.Reason), Hint: hint, NotApplied: true}
+	if r.Rule != "" {
+		return reasons.RuleFindsNoHost.With(unresolved.Reason, hint).Fault(ft.FaultRefused).Unapplied()
+	}
+	return reasons.NoHostForFirstReplica.With(guest.Primary.Domain, unresolved.Reason, hint).Fault(ft.FaultRefused).Unapplied()
 }
 
 // SharedReserveSetting names the setting with which the replicas on a host share its reserve.
