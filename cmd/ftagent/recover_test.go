@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -26,8 +27,8 @@ type voter struct {
 func (v *voter) Recovery(context.Context) (wire.Recovery, error) { return v.is, nil }
 func (v *voter) Recover(context.Context) error                   { v.recovered.Add(1); return nil }
 
-func (v *voter) Status(context.Context) (ft.Status, error) {
-	return ft.Status{Level: ft.LevelRack, Settled: true}, nil
+func (v *voter) Status(context.Context) (overview.Status, error) {
+	return overview.Status{Level: ft.LevelRack, Settled: true}, nil
 }
 
 type voterKey struct{}

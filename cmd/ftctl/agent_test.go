@@ -17,6 +17,7 @@ import (
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
 )
@@ -184,7 +185,7 @@ func (a *agent) before(request any) error {
 	return nil
 }
 
-func (a *agent) showHold(s *ft.Status) {
+func (a *agent) showHold(s *overview.Status) {
 	if a.hold != "" {
 		s.Settled, s.Unsettled = false, a.hold
 		s.Alarms = []ft.Alarm{{Code: ft.AlarmSilent, Host: "host-c", Text: "it is alive but has not reported"}}

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/host/address"
 	"ftagent/internal/sim/addresssim"
 )
@@ -43,7 +44,7 @@ func withAddressHooks(t *testing.T, letters string, kind ft.Mechanism, f func(t 
 		c.nodes["f"].Start(web)
 		c.upWith(letters)
 		c.protect("web", kind, "host-b")
-		c.awaitProtection(ft.ProtectionLevelProtected)
+		c.awaitProtection(overview.ProtectionLevelProtected)
 		c.awaitAddress(5*time.Second, "f")
 		f(t, c)
 	})
@@ -72,9 +73,9 @@ func (c addressCluster) awaitNoRoute(limit time.Duration) {
 	})
 }
 
-func (c addressCluster) awaitProtection(want ft.ProtectionLevel) {
+func (c addressCluster) awaitProtection(want overview.ProtectionLevel) {
 	c.t.Helper()
-	c.awaitLine(2*time.Minute, "web", "is "+string(want), func(g *ft.GuestStatus) bool { return g.Protection == want })
+	c.awaitLine(2*time.Minute, "web", "is "+string(want), func(g *overview.GuestStatus) bool { return g.Protection == want })
 }
 
 // changes returns the calls on a host that are not periodic.
@@ -155,7 +156,7 @@ func TestAddressFollowsEveryMove(t *testing.T) {
 				// move moves web to its secondary, which for a COLO pair is on a new host each time.
 				move := func(reason address.Reason, begin func(from string)) {
 					t.Helper()
-					c.awaitProtection(ft.ProtectionLevelProtected)
+					c.awaitProtection(overview.ProtectionLevelProtected)
 					pair, err := c.pairStatus("a")
 					if err != nil {
 						t.Fatal(err)
@@ -242,7 +243,7 @@ func TestAddressAcrossRestartsOfTheAgent(t *testing.T) {
 func TestAddressSurvivesTheEndOfProtection(t *testing.T) {
 	withAddressHooks(t, "abdf", ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		c.exits(0, "unprotect web --yes")
-		c.awaitProtection(ft.ProtectionLevelNone)
+		c.awaitProtection(overview.ProtectionLevelNone)
 		c.awaitCall("f", ft.AddressUp)
 		c.stop(c.nodes["f"])
 		c.hook("f").LoseRoutes()
@@ -271,15 +272,15 @@ func TestAddressGenerationGrowsAcrossTheEndOfProtection(t *testing.T) {
 				t.Errorf("got %+v, want a generation above %d", last, highest)
 			}
 			highest = calls[len(calls)-1].Generation
-			c.awaitProtection(ft.ProtectionLevelProtected)
+			c.awaitProtection(overview.ProtectionLevelProtected)
 		}
 		switchTo("b")
 		switchTo("f")
 		c.exits(0, "unprotect web --yes")
-		c.awaitProtection(ft.ProtectionLevelNone)
+		c.awaitProtection(overview.ProtectionLevelNone)
 		elapse(time.Minute, "the leader forgets the guest's record")
 		c.protect("web", ft.MechanismMirror, "host-b")
-		c.awaitProtection(ft.ProtectionLevelProtected)
+		c.awaitProtection(overview.ProtectionLevelProtected)
 		switchTo("b")
 	})
 }
@@ -290,7 +291,7 @@ func TestBrokenAddressHooksDegradeButDoNotBlock(t *testing.T) {
 			c.hook(letter).Remove()
 			c.says("status web", "degraded", "its address hook is missing on host-"+letter, "copy /etc/ftagent/address.d/default")
 			c.hook(letter).Install()
-			c.awaitProtection(ft.ProtectionLevelProtected)
+			c.awaitProtection(overview.ProtectionLevelProtected)
 		}
 		b := c.hook("b")
 		b.Set(ft.AddressCheck, addresssim.Behaviour{Fails: "token expired"})

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/addresssim"
 )
 
@@ -28,7 +29,7 @@ func withWebAwayFromF(t *testing.T, f func(t *testing.T, c addressCluster)) {
 func TestAnAutomaticFailbackKeepsTheAddress(t *testing.T) {
 	withWebAwayFromF(t, func(_ *testing.T, c addressCluster) {
 		c.hook("f").Set(ft.AddressCheck, expiredToken)
-		c.awaitProtection(ft.ProtectionLevelDegraded)
+		c.awaitProtection(overview.ProtectionLevelDegraded)
 		c.onA("config set auto.failback 5s --yes", 0, "")
 		c.awaitSaid(time.Minute, "status web", "it does not return automatically, because its address would stay behind")
 		c.webStaysOn("b", 70*time.Second)
@@ -62,7 +63,7 @@ func TestCommandsSayThatTheAddressStaysBehind(t *testing.T) {
 			t.Errorf("a hook that works causes a warning:\n%s", said)
 		}
 		c.hook("f").Set(ft.AddressCheck, expiredToken)
-		c.awaitProtection(ft.ProtectionLevelDegraded)
+		c.awaitProtection(overview.ProtectionLevelDegraded)
 		for _, command := range []string{"switch web", "switch web --to host-f", "failback web", "drain host-b --primaries"} {
 			c.onA(command+" --dry-run", 0, warning)
 			c.onA(command, exit.Usage, warning) // There is no terminal for the question.
@@ -89,7 +90,7 @@ func TestCommandsSayThatTheAddressOfAMigratedGuestStaysBehind(t *testing.T) {
 		if err := c.nodes["a"].client.SetGroup(t.Context(), ft.GroupSet{Name: "db", Members: []string{"pg-1", "pg-2"}}); err != nil {
 			t.Fatal(err)
 		}
-		c.settledWith("a", func(s ft.Status) bool { return len(s.Groups) == 1 && s.Groups[0].Status == ft.PairNonCompliant })
+		c.settledWith("a", func(s overview.Status) bool { return len(s.Groups) == 1 && s.Groups[0].Status == ft.PairNonCompliant })
 		for command, guest := range map[string]string{
 			"rebalance": "pg-", "drain host-c": "pg-1", "drain host-c --primaries": "legacy will stay behind, because the network inner ends at the host",
 		} {
@@ -100,6 +101,6 @@ func TestCommandsSayThatTheAddressOfAMigratedGuestStaysBehind(t *testing.T) {
 			c.onA("maintain host-c --each /bin/true --dry-run", 0, "the address of "+guest)
 		}
 		c.onA("config set protect.no_clients inner --yes", 0, "")
-		c.settledWith("a", func(s ft.Status) bool { return s.HostsByName()["host-c"].LocalNetworks == nil })
+		c.settledWith("a", func(s overview.Status) bool { return s.HostsByName()["host-c"].LocalNetworks == nil })
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 // applies runs ftctl apply on host-a for a file with the given content.
@@ -29,7 +30,7 @@ func TestADeadHostIsNoDrift(t *testing.T) {
 		before := c.onA("export", 0, "exemptions:\n  - web\n")
 
 		c.powerOff("f")
-		c.settledWith("a", func(s ft.Status) bool { return stateIn(s, "host-f") == ft.StateDead })
+		c.settledWith("a", func(s overview.Status) bool { return stateIn(s, "host-f") == ft.StateDead })
 		c.onA("leader transfer", 0, "")
 		c.awaitSaid(2*time.Minute, "guests", "no report from host-f")
 		inClusterState, _, _ := strings.Cut(before, "pairs:\n")
@@ -45,7 +46,7 @@ func TestRulesSkipTheGuestsThatAPatternNames(t *testing.T) {
 		c.awaitLedgerVersion("ace", ft.LedgerNewest)
 		c.applies("settings: {protect.ignore: 'w*'}\nexemptions: ['sh?p']\nrules: [{pattern: '*', delay: 10s}]", "--yes", 0, "3 changes made")
 		elapse(25*time.Second, "the delay of the rule runs out")
-		c.awaitLine(time.Second, "web", "is ignored", func(g *ft.GuestStatus) bool { return g.Ignored && g.Pair == "" })
+		c.awaitLine(time.Second, "web", "is ignored", func(g *overview.GuestStatus) bool { return g.Ignored && g.Pair == "" })
 		c.onA("status shop", 0, "its name matches an exemption")
 		c.applies("exemptions: [{pattern: 'sh?p', state: absent}]", "--yes", 0, "1 change made")
 		c.awaitLine(time.Minute, "shop", "is protected", lineIsProtected)
@@ -65,8 +66,8 @@ func TestReferencesToAForgottenHost(t *testing.T) {
 		c.awaitSaid(time.Minute, "status web", "not possible while host-d is dead")
 		elapse(2*time.Minute, "a host can be forgotten only after a while")
 		c.onA("forget host-d --yes", 0, "")
-		c.awaitLine(time.Minute, "web", "prefers its host", func(g *ft.GuestStatus) bool { return g.PreferredHost == "host-f" })
-		c.awaitLine(time.Minute, "web", "has advice", func(g *ft.GuestStatus) bool {
+		c.awaitLine(time.Minute, "web", "prefers its host", func(g *overview.GuestStatus) bool { return g.PreferredHost == "host-f" })
+		c.awaitLine(time.Minute, "web", "has advice", func(g *overview.GuestStatus) bool {
 			return strings.Contains(g.Detail, "host-d matches no host any more; run ftctl protect web --allowed-hosts")
 		})
 		c.awaitSaid(time.Minute, "status", "the allowed hosts of the rule x* leave no place")

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -34,13 +35,13 @@ func TestAutomaticMode(t *testing.T) {
 				t.Errorf("a run before a violation has lasted: %+v", s.Run)
 			}
 		})
-		c.settledWith("b", func(s ft.Status) bool { return s.Run != nil })
+		c.settledWith("b", func(s overview.Status) bool { return s.Run != nil })
 		rv := c.ended("b", time.Minute)
 		if rv.Run.By != "auto" || rv.Run.Outcome != ft.RunDone {
 			t.Errorf("the run by %q: %v %+v", rv.Run.By, rv.Run.Outcome, rv.Run.Moves)
 		}
 		c.once(rv.Run.Plan)
-		c.settledWith("b", func(s ft.Status) bool { return s.Summary.Compliant == 6 })
+		c.settledWith("b", func(s overview.Status) bool { return s.Summary.Compliant == 6 })
 		c.throughout(10*time.Minute, func() {
 			if s := c.settled("b", 6); s.Summary.Compliant != 6 || s.Run.Plan != rv.Run.Plan.ID {
 				t.Errorf("afterwards %+v, run %+v", s.Summary, s.Run)
@@ -59,7 +60,7 @@ func TestAutomaticModeHolds(t *testing.T) {
 		c.isolate(c.nodes["e"], true)
 		c.isolate(c.nodes["f"], true)
 		text := regexp.MustCompile(`^2 of 6 hosts lost in \d+s \(rack fd3\)$`) // the two losses are detected separately
-		held := func(s ft.Status) bool { return text.MatchString(s.Auto.Held) }
+		held := func(s overview.Status) bool { return text.MatchString(s.Auto.Held) }
 		c.settledWith("b", held)
 		c.throughout(5*time.Minute, func() {
 			if s := c.settled("b", 4); !held(s) || s.Run != nil {
@@ -70,7 +71,7 @@ func TestAutomaticModeHolds(t *testing.T) {
 		if err != nil || !is.Changed || !text.MatchString(strings.TrimPrefix(is.Text, "resumed, though ")) {
 			t.Errorf("resume: %+v, %v", is, err)
 		}
-		s := c.settledWith("b", func(s ft.Status) bool { return s.Run != nil })
+		s := c.settledWith("b", func(s overview.Status) bool { return s.Run != nil })
 		if s.Auto.Held != "" || s.Run.By != "auto" {
 			t.Errorf("resumed: auto %+v, run %+v", s.Auto, s.Run)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -86,7 +87,7 @@ func TestARuleOutlastsItsLeader(t *testing.T) {
 		c.onA("rule set web --replicas 2 --delay 10s --yes", 0, "")
 		c.awaitLine(time.Minute, "web", "is copied", summary.FirstCopy)
 		c.leads("a")
-		c.awaitLine(2*time.Minute, "web", "has two replicas", func(g *ft.GuestStatus) bool { return lineIsProtected(g) && g.Wanted == 2 })
+		c.awaitLine(2*time.Minute, "web", "has two replicas", func(g *overview.GuestStatus) bool { return lineIsProtected(g) && g.Wanted == 2 })
 	})
 }
 

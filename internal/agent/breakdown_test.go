@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -144,12 +145,12 @@ func TestAGuestThatHangsInAJobRaisesAnAlarm(t *testing.T) {
 }
 
 // statusOfWeb returns the leader's status of web.
-func (c *cluster) statusOfWeb() ft.GuestStatus {
+func (c *cluster) statusOfWeb() overview.GuestStatus {
 	s, _ := c.nodes["a"].client.Status(c.t.Context())
-	if i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == "web" }); i >= 0 {
+	if i := slices.IndexFunc(s.Guests, func(g overview.GuestStatus) bool { return g.Name == "web" }); i >= 0 {
 		return s.Guests[i]
 	}
-	return ft.GuestStatus{}
+	return overview.GuestStatus{}
 }
 
 func TestALiveDumpIsNoPauseOfTheAgent(t *testing.T) {
@@ -157,7 +158,7 @@ func TestALiveDumpIsNoPauseOfTheAgent(t *testing.T) {
 		c.onWeb("f", (*qemusim.Domain).DumpLive)
 		c.until(10*time.Second, "the status shows the dump", func() bool {
 			g := c.statusOfWeb()
-			if g.State == ft.ServiceDown {
+			if g.State == overview.ServiceDown {
 				t.Fatalf("web is down: %s", g.Reason)
 			}
 			return strings.Contains(g.Detail, "libvirt has paused it")

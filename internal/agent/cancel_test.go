@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -18,7 +18,7 @@ func TestAGuestIsProtectedWhileACancelledPlanEnds(t *testing.T) {
 		if took := time.Since(began); took > time.Minute {
 			t.Errorf("it has waited for %v", took)
 		}
-		c.settledWith("f", func(s ft.Status) bool { return s.Run.Running == 1 && s.Run.Done == 1 })
+		c.settledWith("f", func(s overview.Status) bool { return s.Run.Running == 1 && s.Run.Done == 1 })
 		c.twice("f", wire.Operation{Do: ledger.EntryCancel}, "")
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -22,7 +23,7 @@ func TestCordon(t *testing.T) {
 		}
 		c.handOver("b")
 		s := c.settled("b", 6)
-		i := slices.IndexFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == "host-c" })
+		i := slices.IndexFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Name == "host-c" })
 		if !s.Hosts[i].Cordoned || s.Controls == nil || len(s.Controls.Cordons) != 1 || s.Controls.Cordons[0].Reason != "bad fan" {
 			t.Errorf("under another leader: cordoned %v, switches %+v", s.Hosts[i].Cordoned, s.Controls)
 		}
@@ -62,7 +63,7 @@ func TestDrainAndAbort(t *testing.T) {
 		if rv.Run.Outcome != ft.RunCancelled || rv.Run.Cancel == nil || rv.Run.Cancel.Reason != "the drain of rack=fd3 is aborted" {
 			t.Errorf("outcome %v, %+v; want cancelled, with the reason", rv.Run.Outcome, rv.Run.Cancel)
 		}
-		if s := c.settled("b", 6); s.Controls != nil || slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Draining }) {
+		if s := c.settled("b", 6); s.Controls != nil || slices.ContainsFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Draining }) {
 			t.Errorf("after the abort: %+v", s.Controls)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 )
 
@@ -15,7 +16,7 @@ import (
 func (c *cluster) awaitReported(names ...string) {
 	c.t.Helper()
 	for _, name := range names {
-		c.awaitLine(30*time.Second, name, "is reported", func(*ft.GuestStatus) bool { return true })
+		c.awaitLine(30*time.Second, name, "is reported", func(*overview.GuestStatus) bool { return true })
 	}
 }
 
@@ -23,13 +24,13 @@ func (c *cluster) awaitReported(names ...string) {
 func (c *cluster) awaitNextReports() {
 	c.t.Helper()
 	listed := time.Now().Add(time.Second) // each host lists its guests that often
-	c.settledWith("a", func(s ft.Status) bool { return s.ViewAgeS < time.Since(listed).Seconds() })
+	c.settledWith("a", func(s overview.Status) bool { return s.ViewAgeS < time.Since(listed).Seconds() })
 }
 
 // awaitCopy waits until a guest's disks are being copied.
 func (c *cluster) awaitCopy(name string) {
 	c.t.Helper()
-	c.awaitLine(30*time.Second, name, "is being copied", func(g *ft.GuestStatus) bool { return g.Sync != nil })
+	c.awaitLine(30*time.Second, name, "is being copied", func(g *overview.GuestStatus) bool { return g.Sync != nil })
 }
 
 // awaitSaid waits until a command on host-a prints a text.
@@ -55,13 +56,13 @@ func (c *cluster) awaitRecordedOn(pair, letter string) {
 // awaitGone waits until a settled status no longer calls a host alive.
 func (c *cluster) awaitGone(at, letter string) {
 	c.t.Helper()
-	c.settledWith(at, func(s ft.Status) bool { return s.Settled && stateIn(s, hostOf(letter)) != ft.StateAlive })
+	c.settledWith(at, func(s overview.Status) bool { return s.Settled && stateIn(s, hostOf(letter)) != ft.StateAlive })
 }
 
 // awaitDead waits until a settled status calls a host dead.
 func (c *cluster) awaitDead(at, letter string) {
 	c.t.Helper()
-	c.settledWith(at, func(s ft.Status) bool { return s.Settled && stateIn(s, hostOf(letter)) == ft.StateDead })
+	c.settledWith(at, func(s overview.Status) bool { return s.Settled && stateIn(s, hostOf(letter)) == ft.StateDead })
 }
 
 // awaitLostReplica waits until web goes on without its replica on a dead host.
@@ -73,7 +74,7 @@ func (c *cluster) awaitLostReplica(letter string) {
 
 func (c *cluster) awaitLeader(at string) {
 	c.t.Helper()
-	c.settledWith(at, func(s ft.Status) bool { return s.Leader != nil })
+	c.settledWith(at, func(s overview.Status) bool { return s.Leader != nil })
 }
 
 func (c *cluster) awaitNoLeader(at string) {

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -58,8 +59,8 @@ func TestFailbackAfterAFailover(t *testing.T) {
 		c.onA("resume", 0, "")
 		c.webIsOn("b", "")
 
-		stop := c.watchStatus(func(_ *ft.Status, g *ft.GuestStatus) error {
-			if g.Protection != ft.ProtectionLevelProtected {
+		stop := c.watchStatus(func(_ *overview.Status, g *overview.GuestStatus) error {
+			if g.Protection != overview.ProtectionLevelProtected {
 				return fmt.Errorf("it is %s", g.Protection)
 			}
 			return nil
@@ -88,7 +89,7 @@ func TestAFailbackContinuesWithoutItsCommandAndItsLeader(t *testing.T) {
 		c.onA("status web", 0, "its disks are being copied to host-e")
 		c.leads("a")
 		c.webIsOn("e", "b")
-		c.awaitLine(time.Minute, "web", "has finished its failback", func(g *ft.GuestStatus) bool { return g.Failback.State == ft.FailbackDone })
+		c.awaitLine(time.Minute, "web", "has finished its failback", func(g *overview.GuestStatus) bool { return g.Failback.State == ft.FailbackDone })
 	})
 }
 

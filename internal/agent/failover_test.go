@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -75,10 +76,10 @@ func (c *cluster) confirms(at string) {
 	})
 }
 
-func (c *cluster) pairStatus(at string) (ft.PairStatus, error) {
+func (c *cluster) pairStatus(at string) (overview.PairStatus, error) {
 	s, err := c.nodes[at].client.Status(c.t.Context())
 	if err != nil {
-		return ft.PairStatus{}, err
+		return overview.PairStatus{}, err
 	}
 	for _, p := range s.Pairs {
 		if p.Name == "web" {
@@ -88,7 +89,7 @@ func (c *cluster) pairStatus(at string) (ft.PairStatus, error) {
 			return p, nil
 		}
 	}
-	return ft.PairStatus{}, errors.New("no pair web")
+	return overview.PairStatus{}, errors.New("no pair web")
 }
 
 func (c *cluster) protection(at string, want ft.Protection) error {

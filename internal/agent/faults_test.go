@@ -11,13 +11,14 @@ import (
 
 	"ftagent/internal/cluster/api/apitest"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/qemusim"
 )
 
 // awaitHostAlarm waits until the status has the alarm with this code about a host, or does not have it.
 func (c *cluster) awaitHostAlarm(code, letter string, want bool) {
 	c.t.Helper()
-	c.settledWith("a", func(s ft.Status) bool {
+	c.settledWith("a", func(s overview.Status) bool {
 		return want == slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == code && a.Host == hostOf(letter) })
 	})
 }
@@ -35,7 +36,7 @@ func TestAHookThatCannotBeExecutedIsCritical(t *testing.T) {
 			hookRefusals.Store(n.Host, "Hook script execution failed: unexpected exit status 126: libvirt:  error : cannot execute binary /etc/libvirt/hooks/qemu.d/50-ftagent: Permission denied")
 		})
 		defer hookRefusals.Delete(c.nodes["b"].Host)
-		c.awaitFlaw(ft.FlawHost)
+		c.awaitFlaw(overview.FlawHost)
 		c.onA("check", 2, "no guest can start on host-b")
 	})
 }
@@ -47,7 +48,7 @@ func TestAReplicaWithADamagedStateDegradesItsGuest(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		c.awaitFlaw(ft.FlawHost)
+		c.awaitFlaw(overview.FlawHost)
 		c.onA("status web", 0, "its stored state is damaged")
 	})
 }
@@ -57,7 +58,7 @@ func TestATPMStateThatIsNotSentDegradesItsGuest(t *testing.T) {
 		c.awaitFlaw("")
 		c.webOn("b", func(*qemusim.Domain) { c.nodes["b"].KVM().Fail["keep-tpm"] = errors.New("no space") })
 		c.webOn("f", func(*qemusim.Domain) { c.nodes["f"].KVM().TPMs[uuidOf("web")] = "a new key" })
-		c.awaitFlaw(ft.FlawHost)
+		c.awaitFlaw(overview.FlawHost)
 		c.onA("status web", 0, "cannot send the TPM state of web to its replica on host-b")
 		c.webOn("b", func(*qemusim.Domain) { delete(c.nodes["b"].KVM().Fail, "keep-tpm") })
 		c.awaitFlaw("")
@@ -67,7 +68,7 @@ func TestATPMStateThatIsNotSentDegradesItsGuest(t *testing.T) {
 func TestAQEMUThatCannotMirrorAnyMoreDegradesTheGuest(t *testing.T) {
 	withRequired(t, func(_ *testing.T, c *cluster) {
 		c.restartAgentAfter("b", func(n *node) { n.SetUnable(ft.Unable{Mirror: "its QEMU was built without the human monitor"}) })
-		c.awaitFlaw(ft.FlawHost)
+		c.awaitFlaw(overview.FlawHost)
 		c.awaitHostAlarm(ft.AlarmUnsupported, "b", true)
 	})
 }
@@ -78,7 +79,7 @@ func TestDirectoriesThatCannotBeWrittenDegradeTheGuest(t *testing.T) {
 		if err := os.Rename(data, data+".gone"); err != nil {
 			t.Fatal(err)
 		}
-		c.awaitFlaw(ft.FlawHost)
+		c.awaitFlaw(overview.FlawHost)
 		c.onA("status web", 0, "host-b cannot record a failover")
 		if err := errors.Join(os.RemoveAll(data), os.Rename(data+".gone", data)); err != nil {
 			t.Fatal(err)
@@ -88,7 +89,7 @@ func TestDirectoriesThatCannotBeWrittenDegradeTheGuest(t *testing.T) {
 		c.restartAgentAfter("b", func(n *node) {
 			n.free = func(dir string) (uint64, error) { return map[string]uint64{data: 1 << 30}[dir], nil }
 		})
-		c.awaitLine(time.Minute, "web", "is degraded", func(g *ft.GuestStatus) bool { return g.IfLost.Flaw == ft.FlawHost })
+		c.awaitLine(time.Minute, "web", "is degraded", func(g *overview.GuestStatus) bool { return g.IfLost.Flaw == overview.FlawHost })
 		c.onA("status web", 0, "protected guests cannot start there")
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -75,9 +76,9 @@ func TestAFencedHostIsOff(t *testing.T) {
 			t.Errorf("%v: %+v, want who has switched host-f off, and why", err, s.Controls)
 		}
 		c.kill(c.leader("b")) // every later leader knows it
-		c.settledWith("b", func(s ft.Status) bool { return stateIn(s, "host-f") == ft.StateDead && s.Controls != nil })
+		c.settledWith("b", func(s overview.Status) bool { return stateIn(s, "host-f") == ft.StateDead && s.Controls != nil })
 		c.start("f")
-		c.settledWith("b", func(s ft.Status) bool { return stateIn(s, "host-f") == ft.StateAlive && s.Controls == nil })
+		c.settledWith("b", func(s overview.Status) bool { return stateIn(s, "host-f") == ft.StateAlive && s.Controls == nil })
 	})
 }
 
@@ -91,7 +92,7 @@ func TestAHostThatIsHeardIsNotOff(t *testing.T) {
 		if is := c.fenced("b", "host-f"); is.Phase != ft.FenceFailed || is.State != ft.StateAlive || !strings.Contains(is.Detail, "it has been seen since") {
 			t.Errorf("%+v, want the device not believed", is)
 		}
-		c.settledWith("b", func(s ft.Status) bool { return s.Controls == nil })
+		c.settledWith("b", func(s overview.Status) bool { return s.Controls == nil })
 		var last ft.Event
 		for e, err := range cl.Events(t.Context(), wire.EventFilter{Kinds: []ft.EventKind{ft.EventOperator}}) {
 			if err != nil {
@@ -133,7 +134,7 @@ func TestFencesThatAreRefusedOrFail(t *testing.T) {
 		leads := c.leader("b")
 		others := slices.DeleteFunc(strings.Split(c.voters, ""), func(l string) bool { return l == leads.letter })
 		c.stop(c.nodes[others[0]])
-		c.settledWith("b", func(s ft.Status) bool { return stateIn(s, hostOf(others[0])) != ft.StateAlive })
+		c.settledWith("b", func(s overview.Status) bool { return stateIn(s, hostOf(others[0])) != ft.StateAlive })
 		wantFault(t, "fence a voter that is needed", fence(hostOf(others[1])), ft.FaultRefused, "no majority of the voters")
 	})
 }

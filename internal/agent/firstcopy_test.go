@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
 // conditionOf returns the status, and the condition that it has for a pair.
-func (c *cluster) conditionOf(pair string) (ft.Status, ft.Condition) {
+func (c *cluster) conditionOf(pair string) (overview.Status, ft.Condition) {
 	c.t.Helper()
 	s, err := c.nodes["a"].client.Status(c.t.Context())
 	if err != nil {
@@ -49,7 +50,7 @@ func TestOnlyALostReplicaIsAProblem(t *testing.T) {
 			}
 		}
 		c.powerOff("b")
-		c.awaitLine(3*time.Minute, "web", "has lost its replica", func(g *ft.GuestStatus) bool { return g.Replica == "" && !summary.FirstCopy(g) })
+		c.awaitLine(3*time.Minute, "web", "has lost its replica", func(g *overview.GuestStatus) bool { return g.Replica == "" && !summary.FirstCopy(g) })
 		c.onA("check", 2, "1 guest without a replica")
 	})
 }

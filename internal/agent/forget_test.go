@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -34,7 +35,7 @@ func TestForgetHosts(t *testing.T) {
 		c.isolate(c.machineOf(m.From), true)
 		c.isolate(c.machineOf(m.To), true)
 		for _, h := range []ft.HostID{m.From, m.To} {
-			c.settledWith("f", func(s ft.Status) bool { return stateIn(s, h) == ft.StateDead })
+			c.settledWith("f", func(s overview.Status) bool { return stateIn(s, h) == ft.StateDead })
 		}
 		wantFault(t, "forget a host at once", forget(m.From), ft.FaultRefused, "may have responded")
 		c.throughout(10*time.Minute, func() {
@@ -43,7 +44,7 @@ func TestForgetHosts(t *testing.T) {
 				t.Fatalf("%v: %v %+v, want the move open", err, rv.Run.Outcome, rv.Run.Moves[i])
 			}
 		})
-		c.settledWith("f", func(s ft.Status) bool {
+		c.settledWith("f", func(s overview.Status) bool {
 			return slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool {
 				return a.Code == ft.AlarmStuck && a.Pair == m.Pair && strings.Contains(a.Text, "ftctl forget HOST")
 			})
@@ -58,20 +59,20 @@ func TestForgetHosts(t *testing.T) {
 		if got := rv.Run.Moves[i]; got.Phase != ft.MoveFailed || got.Code != "host-forgotten" {
 			t.Errorf("%v: %+v, want given up", m, got)
 		}
-		s := c.settledWith("f", func(s ft.Status) bool { return s.Settled && len(s.Hosts) == 4 })
+		s := c.settledWith("f", func(s overview.Status) bool { return s.Settled && len(s.Hosts) == 4 })
 		if s.Controls == nil || len(s.Controls.Forgotten) != 2 || s.Controls.Forgotten[0].Reason != "burnt" {
 			t.Errorf("controls %+v, want both hosts, with who and why", s.Controls)
 		}
 		c.isolate(c.machineOf(m.From), false)
 		c.isolate(c.machineOf(m.To), false)
-		c.settledWith("f", func(s ft.Status) bool {
+		c.settledWith("f", func(s overview.Status) bool {
 			return s.Settled && len(s.Hosts) == 6 && s.Controls == nil && len(s.Alarms) == 0 && s.Summary.Pairs == 6 && s.Summary.Unknown+s.Summary.Unprotected == 0
 		})
 		c.once(p)
 	})
 }
 
-func stateIn(s ft.Status, h ft.HostID) ft.HostState {
+func stateIn(s overview.Status, h ft.HostID) ft.HostState {
 	for _, k := range s.Hosts {
 		if k.Name == h {
 			return k.State

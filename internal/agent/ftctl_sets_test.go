@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/ctl/attend"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -33,7 +34,7 @@ func (c *cluster) webUses(letters string) {
 	})
 }
 
-func hostLetters(p ft.PairStatus) (letters string) {
+func hostLetters(p overview.PairStatus) (letters string) {
 	hosts := summary.SetOf(&p).Hosts()
 	if p.Primary != nil {
 		hosts = append(hosts, p.Primary.Host)
@@ -148,7 +149,7 @@ func (c *cluster) watchWeb() (stop func()) {
 		for clock.Sleep(ctx, 200*time.Millisecond) == nil {
 			s, _ := c.nodes["a"].client.Status(ctx) // an election is no verdict
 			for _, g := range s.Guests {
-				if g.Name == "web" && g.Protection != ft.ProtectionLevelProtected {
+				if g.Name == "web" && g.Protection != overview.ProtectionLevelProtected {
 					c.t.Errorf("%s: web is %s on %s: %s", time.Now().Format(time.StampMilli), g.Protection, g.Host, g.Reason)
 				}
 			}

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/base/diskspace"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -39,7 +40,7 @@ func TestFullDisk(t *testing.T) {
 			return nil
 		})
 		c.start("bcdef")
-		var s ft.Status
+		var s overview.Status
 		c.within(30*time.Second, "an alarm", func() error {
 			s = c.settled("b", 6)
 			for _, x := range s.Alarms {
@@ -60,10 +61,10 @@ func TestTheLeadersDiskIsFull(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
 		c.fillDisks(everyone, true)
-		c.settledWith("b", func(s ft.Status) bool { return len(s.Alarms) == len(everyone) })
+		c.settledWith("b", func(s overview.Status) bool { return len(s.Alarms) == len(everyone) })
 		old := c.leader("b")
 		c.kill(old)
-		c.settledWith("b", func(s ft.Status) bool { return s.Settled && s.Leader != nil && *s.Leader != old.name })
+		c.settledWith("b", func(s overview.Status) bool { return s.Settled && s.Leader != nil && *s.Leader != old.name })
 		c.operate("b", wire.Operation{Do: ledger.EntryCordon, Target: "host-b", Reason: "there is a majority"})
 	})
 }
@@ -85,7 +86,7 @@ func TestAFailoverWithFullDisks(t *testing.T) {
 				c.awaitHostAlarm(ft.AlarmDisk, "f", true)
 				c.awaitFlaw("") // The failover needs no disk of the host that is lost.
 				c.fillDisks(everyone, true)
-				c.awaitFlaw(ft.FlawHost)
+				c.awaitFlaw(overview.FlawHost)
 				c.onA("status web", 0, "is full (cluster.data_dir of host-b)")
 				c.powerOff("f")
 				c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -32,12 +33,12 @@ func TestGroupSetAndUnset(t *testing.T) {
 		if err := at.SetGroup(t.Context(), set); err != nil {
 			t.Fatal(err)
 		}
-		group := func(members []string, want ft.PairCompliance) func(s ft.Status) bool {
-			return func(s ft.Status) bool {
+		group := func(members []string, want ft.PairCompliance) func(s overview.Status) bool {
+			return func(s overview.Status) bool {
 				if len(s.Groups) != 1 || s.Groups[0].Status != want || s.Groups[0].Keep != 2 {
 					return false
 				}
-				return slices.EqualFunc(s.Groups[0].Members, members, func(m ft.GroupMemberStatus, name string) bool { return m.Domain == name && m.Runs })
+				return slices.EqualFunc(s.Groups[0].Members, members, func(m overview.GroupMemberStatus, name string) bool { return m.Domain == name && m.Runs })
 			}
 		}
 		c.settledWith("b", group(set.Members, ft.PairNonCompliant)) // c and d are in fd2
@@ -57,7 +58,7 @@ func TestGroupSetAndUnset(t *testing.T) {
 		if err := at.UnsetGroup(t.Context(), "db"); err != nil {
 			t.Fatal(err)
 		}
-		c.settledWith("b", func(s ft.Status) bool { return len(s.Groups) == 0 })
+		c.settledWith("b", func(s overview.Status) bool { return len(s.Groups) == 0 })
 	})
 }
 
@@ -72,7 +73,7 @@ func TestGroupSetRefused(t *testing.T) {
 		if err := at.SetGroup(t.Context(), ft.GroupSet{Name: "web", Members: []string{"host-a/pg-1", "pg-2", "vm-1p"}}); err != nil {
 			t.Fatal(err)
 		}
-		c.settledWith("b", func(s ft.Status) bool { return len(s.Groups) == 1 })
+		c.settledWith("b", func(s overview.Status) bool { return len(s.Groups) == 1 })
 		for _, tt := range []struct {
 			name string
 			set  ft.GroupSet
@@ -113,7 +114,7 @@ func TestRebalanceRepairsAGroup(t *testing.T) {
 		if err := at.SetGroup(t.Context(), ft.GroupSet{Name: "db", Members: []string{"pg-1", "pg-2", "pg-3"}}); err != nil {
 			t.Fatal(err)
 		}
-		c.settledWith("b", func(s ft.Status) bool { return len(s.Groups) == 1 && s.Groups[0].Status == ft.PairNonCompliant })
+		c.settledWith("b", func(s overview.Status) bool { return len(s.Groups) == 1 && s.Groups[0].Status == ft.PairNonCompliant })
 		c.awaitLedgerVersion(c.voters, ft.LedgerNewest)
 		plan, err := at.Propose(t.Context(), wire.PlanRequest{})
 		if err != nil {
@@ -134,7 +135,7 @@ func TestRebalanceRepairsAGroup(t *testing.T) {
 		if err := at.Apply(t.Context(), plan.ID, wire.ApplyRequest{By: "test"}); err != nil {
 			t.Fatal(err)
 		}
-		c.settledWith("b", func(s ft.Status) bool {
+		c.settledWith("b", func(s overview.Status) bool {
 			return s.Groups[0].Status == ft.PairCompliant && s.Groups[0].Running == 3 && s.Summary.Compliant == s.Summary.Pairs && s.Run.Outcome == ft.RunDone
 		})
 	})
@@ -152,14 +153,14 @@ func TestAnUnsetGroupDoesNotReturnWithAHost(t *testing.T) {
 				if err := at.SetGroup(t.Context(), ft.GroupSet{Name: "db", Members: []string{"pg-1", "pg-2", "pg-3"}}); err != nil {
 					t.Fatal(err)
 				}
-				c.settledWith("b", func(s ft.Status) bool { return len(s.Groups) == 1 })
+				c.settledWith("b", func(s overview.Status) bool { return len(s.Groups) == 1 })
 				c.stop(c.nodes["d"])
 				c.awaitGone("b", "d")
 				if err := at.UnsetGroup(t.Context(), "db"); err != nil {
 					t.Fatal(err)
 				}
 				c.handOver("b") // the next leader has never heard of pg-3
-				c.settledWith("b", func(s ft.Status) bool { return s.Settled && len(s.Groups) == 0 })
+				c.settledWith("b", func(s overview.Status) bool { return s.Settled && len(s.Groups) == 0 })
 				if setAgain != nil {
 					want = 1
 					if err := at.SetGroup(t.Context(), ft.GroupSet{Name: "db", Members: setAgain}); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/sim/qemusim"
 )
@@ -23,7 +24,7 @@ func (c *cluster) hasImageOnF(image string) bool {
 }
 
 // awaitUniqueCopyOnF waits until the status lists only the old guest on host-f, as a copy that may hold unique writes.
-func (c *cluster) awaitUniqueCopyOnF() (old ft.StaleCopy) {
+func (c *cluster) awaitUniqueCopyOnF() (old overview.StaleCopy) {
 	c.t.Helper()
 	c.within(time.Minute, "the copy on host-f is listed", func() error {
 		s, err := c.nodes["a"].client.Status(c.t.Context())

@@ -18,6 +18,7 @@ import (
 	"ftagent/internal/base/tier"
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/gossip"
 )
@@ -205,7 +206,7 @@ func TestTheGossipKeyChanges(t *testing.T) {
 		c.run(away)
 		c.within(time.Minute, "host-f is back", func() error {
 			s, err := c.nodes["b"].client.Status(t.Context())
-			if i := slices.IndexFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == "host-f" }); err != nil || i < 0 || s.Hosts[i].State != ft.StateAlive {
+			if i := slices.IndexFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Name == "host-f" }); err != nil || i < 0 || s.Hosts[i].State != ft.StateAlive {
 				return fmt.Errorf("%w, hosts %+v", err, s.Hosts)
 			}
 			return nil

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -108,7 +109,7 @@ func (m *lastStatusAPI) doubt(g wire.LastGuest, own map[string]string) string {
 	a := m.agent
 	lostReplicas := slices.DeleteFunc(slices.Clone(g.Replicas), a.IsAlive)
 	switch {
-	case g.State != ft.ServiceRunning:
+	case g.State != overview.ServiceRunning:
 		return ""
 	case g.Host == a.Host:
 		return own[g.UUID]

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -17,7 +18,7 @@ func TestAnAgentWithoutALeaderShowsTheLastKnownState(t *testing.T) {
 		b := c.nodes["b"]
 		c.until(time.Minute, "host-b remembers that web is protected", func() bool {
 			last, _ := b.client.LastStatus(t.Context())
-			return slices.ContainsFunc(last.Guests, func(g wire.LastGuest) bool { return g.Protection == ft.ProtectionLevelProtected })
+			return slices.ContainsFunc(last.Guests, func(g wire.LastGuest) bool { return g.Protection == overview.ProtectionLevelProtected })
 		})
 		for _, n := range c.nodes {
 			if n != b {

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/base/tier"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -162,7 +163,7 @@ func TestLeaderCutOff(t *testing.T) {
 			return errors.New("none yet")
 		})
 		c.isolate(old, true)
-		after := c.settledWith("b", func(s ft.Status) bool { return s.Settled && s.Leader != nil && *s.Leader != old.name })
+		after := c.settledWith("b", func(s overview.Status) bool { return s.Settled && s.Leader != nil && *s.Leader != old.name })
 		if after.Term <= before.Term {
 			t.Errorf("term %d after %d", after.Term, before.Term)
 		}
@@ -253,7 +254,7 @@ func TestMinoritySide(t *testing.T) {
 			}
 		}
 		c.net.Partition(few, many)
-		s := c.settledWith(big[:1], func(s ft.Status) bool { return s.Settled && *s.Leader != old.name })
+		s := c.settledWith(big[:1], func(s overview.Status) bool { return s.Settled && *s.Leader != old.name })
 		// This leader has never heard them, and must say so.
 		for _, letter := range small {
 			if !slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmSilent && a.Host == hostOf(string(letter)) }) {
@@ -277,8 +278,8 @@ func TestLostHostKeepsItsGuests(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		before := c.up()
 		c.kill(c.nodes["d"]) // it does not vote
-		s := c.settledWith("b", func(s ft.Status) bool { return s.Settled && stateIn(s, "host-d") == ft.StateDead })
-		if want := (ft.Losses{DeadHosts: 1, OneInstance: 2}); s.Losses != want || s.Summary.Unknown != 2 || s.Summary.Pairs != before.Summary.Pairs {
+		s := c.settledWith("b", func(s overview.Status) bool { return s.Settled && stateIn(s, "host-d") == ft.StateDead })
+		if want := (overview.Losses{DeadHosts: 1, OneInstance: 2}); s.Losses != want || s.Summary.Unknown != 2 || s.Summary.Pairs != before.Summary.Pairs {
 			t.Errorf("lost %+v of %+v, want %+v", s.Losses, s.Summary, want)
 		}
 	})
@@ -295,15 +296,15 @@ func TestNoPlanWhileUnsettled(t *testing.T) {
 		c.nodes["f"].cancel()
 		<-c.nodes["f"].end
 		c.nodes["f"].end = nil
-		c.settledWith(at.letter, func(s ft.Status) bool { return stateIn(s, "host-f") != ft.StateAlive }) // a faster restart may go unnoticed
+		c.settledWith(at.letter, func(s overview.Status) bool { return stateIn(s, "host-f") != ft.StateAlive }) // a faster restart may go unnoticed
 		c.nodes["f"].Freeze(true)
 		c.run(c.nodes["f"]) // its guests are not known since it started
-		c.settledWith(at.letter, func(s ft.Status) bool { return !s.Settled })
+		c.settledWith(at.letter, func(s overview.Status) bool { return !s.Settled })
 		_, err := at.client.Propose(t.Context(), wire.PlanRequest{})
 		wantFault(t, "propose", err, ft.FaultRefused, "not settled")
 		wantFault(t, "apply", at.client.Apply(t.Context(), p.ID, wire.ApplyRequest{By: "test"}), ft.FaultRefused, "not settled")
 
-		c.settledWith(at.letter, func(s ft.Status) bool {
+		c.settledWith(at.letter, func(s overview.Status) bool {
 			return s.Settled && slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmHypervisor && a.Host == "host-f" })
 		})
 		plan, err := at.client.Propose(t.Context(), wire.PlanRequest{})
@@ -313,12 +314,12 @@ func TestNoPlanWhileUnsettled(t *testing.T) {
 		if err := at.client.Apply(t.Context(), plan.ID, wire.ApplyRequest{By: "test"}); err != nil {
 			t.Fatal(err)
 		}
-		c.settledWith(at.letter, func(s ft.Status) bool {
+		c.settledWith(at.letter, func(s overview.Status) bool {
 			return s.Run != nil && s.Run.Outcome == ft.RunDone && s.Summary.NonCompliant == 0
 		})
 
 		c.nodes["f"].Freeze(false)
-		c.settledWith(at.letter, func(s ft.Status) bool { return s.Settled && len(s.Alarms) == 0 && s.Summary.Unknown == 0 })
+		c.settledWith(at.letter, func(s overview.Status) bool { return s.Settled && len(s.Alarms) == 0 && s.Summary.Unknown == 0 })
 		if now := c.leader(at.letter); now != lead {
 			t.Errorf("%s leads now, not %s", now.name, lead.name)
 		}
@@ -331,19 +332,19 @@ func TestFrozenHypervisorKeepsItsGuests(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		before := c.up()
 		c.nodes["d"].Freeze(true)
-		c.settledWith("b", func(s ft.Status) bool {
+		c.settledWith("b", func(s overview.Status) bool {
 			return slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmHypervisor && a.Host == "host-d" })
 		})
 		elapse(20*time.Second, "no report may be that old")
-		s := c.settledWith("b", func(ft.Status) bool { return true })
+		s := c.settledWith("b", func(overview.Status) bool { return true })
 		if s.Summary != before.Summary {
 			t.Errorf("%+v, want %+v as before", s.Summary, before.Summary)
 		}
-		if i := slices.IndexFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == "host-d" }); i < 0 || s.Hosts[i].Detail == "" || s.Hosts[i].Driver != "sim" {
+		if i := slices.IndexFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Name == "host-d" }); i < 0 || s.Hosts[i].Detail == "" || s.Hosts[i].Driver != "sim" {
 			t.Errorf("it is not said what is wrong with host-d, or which driver it has: %+v", s.Hosts)
 		}
 		c.nodes["d"].Freeze(false)
-		c.settledWith("b", func(s ft.Status) bool { return len(s.Alarms) == 0 && s.Settled })
+		c.settledWith("b", func(s overview.Status) bool { return len(s.Alarms) == 0 && s.Settled })
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -26,7 +27,7 @@ func withNAT(t *testing.T, f func(t *testing.T, c addressCluster)) {
 		for letter := range c.nodes {
 			c.hook(letter).Remove()
 		}
-		c.awaitFlaw(ft.FlawAddress)
+		c.awaitFlaw(overview.FlawAddress)
 		f(t, c)
 	})
 }
@@ -34,7 +35,7 @@ func withNAT(t *testing.T, f func(t *testing.T, c addressCluster)) {
 func (c addressCluster) unprotectWeb() {
 	c.t.Helper()
 	c.answers("unprotect web --yes", 0, "")
-	c.awaitProtection(ft.ProtectionLevelNone)
+	c.awaitProtection(overview.ProtectionLevelNone)
 }
 
 func (c addressCluster) changeSettings(r wire.ConfigRequest) {
@@ -63,7 +64,7 @@ func TestANetworkThatEndsAtTheHostDegradesItsGuest(t *testing.T) {
 		c.changeSettings(wire.ConfigRequest{Set: map[string]string{"protect.no_clients": "outer,inner"}})
 		c.awaitFlaw("")
 		c.changeSettings(wire.ConfigRequest{Unset: []string{"protect.no_clients"}})
-		c.awaitFlaw(ft.FlawAddress)
+		c.awaitFlaw(overview.FlawAddress)
 
 		file := filepath.Join(t.TempDir(), "cluster.yaml")
 		if err := os.WriteFile(file, []byte("guests: [{name: web, no_clients: true}]"), 0o600); err != nil {
@@ -78,7 +79,7 @@ func TestOnlyTheOwnerSaysThatAGuestHasNoClients(t *testing.T) {
 	withNAT(t, func(_ *testing.T, c addressCluster) {
 		c.unprotectWeb()
 		c.answers(protectWeb, 0, "web is replicated")
-		c.awaitFlaw(ft.FlawAddress)
+		c.awaitFlaw(overview.FlawAddress)
 
 		c.unprotectWeb()
 		c.answers("protect --all --kind mirror --yes", 0, "1 replicated but degraded")
@@ -97,7 +98,7 @@ func TestARuleSaysThatItsGuestsHaveNoClients(t *testing.T) {
 		c.nodes["f"].SetAttachments(ft.Attachment{Name: "the network inner", Source: "inner", IsLocal: true})
 		c.up()
 		c.answers("rule set web --delay 10s --no-clients --yes", 0, "")
-		c.awaitLine(2*time.Minute, "web", "is protected", func(g *ft.GuestStatus) bool { return lineIsProtected(g) && g.NoClients })
+		c.awaitLine(2*time.Minute, "web", "is protected", func(g *overview.GuestStatus) bool { return lineIsProtected(g) && g.NoClients })
 	})
 }
 
@@ -108,6 +109,6 @@ func TestTheAPISaysThatAGuestHasNoClients(t *testing.T) {
 		c.awaitFlaw("")
 		c.request("GET /guests/web", "", http.StatusOK, `"no_clients":true`)
 		c.cluster.changes("PUT /guests/web/protection", `{"no_clients": false}`)
-		c.awaitFlaw(ft.FlawAddress)
+		c.awaitFlaw(overview.FlawAddress)
 	})
 }

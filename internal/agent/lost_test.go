@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // A pair with an instance on a lost host is not shown as protected. Its line says which instance is affected, and its history
@@ -13,8 +14,8 @@ import (
 func TestInstanceOnALostHost(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
-		line := func(s ft.Status, pair string) ft.PairStatus {
-			return s.Pairs[slices.IndexFunc(s.Pairs, func(p ft.PairStatus) bool { return p.Name == pair })]
+		line := func(s overview.Status, pair string) overview.PairStatus {
+			return s.Pairs[slices.IndexFunc(s.Pairs, func(p overview.PairStatus) bool { return p.Name == pair })]
 		}
 		awaitRecorded := func(pair string, want ft.PairCompliance) {
 			t.Helper()
@@ -25,7 +26,7 @@ func TestInstanceOnALostHost(t *testing.T) {
 		}
 		awaitRecorded("vm-4", ft.PairCompliant)
 		c.isolate(c.nodes["f"], true) // it has the primaries of vm-4 and vm-6
-		s := c.settledWith("b", func(s ft.Status) bool { return s.Settled && stateIn(s, "host-f") == ft.StateDead })
+		s := c.settledWith("b", func(s overview.Status) bool { return s.Settled && stateIn(s, "host-f") == ft.StateDead })
 		for pair, want := range map[string]string{
 			"vm-4": "host-f, which hosts its primary, is dead", "vm-6": "both instances in rack fd3; host-f, which hosts its primary, is dead", "vm-2": "",
 		} {

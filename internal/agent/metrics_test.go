@@ -22,6 +22,7 @@ import (
 
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/planner"
 )
@@ -103,11 +104,11 @@ func TestMetricsSayWhatStatusAndCheckSay(t *testing.T) {
 		c.single("b", "web")
 		c.up()
 		c.kill(c.nodes["f"])
-		c.settledWith("b", func(s ft.Status) bool { return s.Settled && s.Losses.DeadHosts == 1 })
+		c.settledWith("b", func(s overview.Status) bool { return s.Settled && s.Losses.DeadHosts == 1 })
 		leads := c.leader("b")
 		got := c.scrape(leads)
 
-		var is ft.Status
+		var is overview.Status
 		if err := json.Unmarshal([]byte(c.ftctl(c.nodes["b"], "status", "-o", "json")), &is); err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/gossip"
 )
 
@@ -28,7 +29,7 @@ func TestTwoHostsWithOneName(t *testing.T) {
 		case <-time.After(20 * time.Second): // fake time
 			t.Error("the second host-b runs on")
 		}
-		c.settledWith("a", func(s ft.Status) bool {
+		c.settledWith("a", func(s overview.Status) bool {
 			return slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmSameName && a.Host == "host-b" })
 		})
 		if s := c.settled("a", 6); s.Summary.Pairs != 6 {
@@ -47,8 +48,8 @@ func TestHostBackAtAnotherAddress(t *testing.T) {
 		g.name = "host-b"
 		c.isolate(c.nodes["b"], true)
 		c.run(g)
-		c.settledWith("a", func(s ft.Status) bool {
-			return slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool {
+		c.settledWith("a", func(s overview.Status) bool {
+			return slices.ContainsFunc(s.Hosts, func(h overview.HostStatus) bool {
 				return h.Name == "host-b" && h.State == ft.StateAlive && h.FaultDomain == "fd4"
 			})
 		})

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -18,8 +19,8 @@ func (c *cluster) changesImagesOn(letter string) {
 	c.webOn(letter, func(*qemusim.Domain) { c.nodes[letter].KVM().ChangeImages(uuidOf("web")) })
 }
 
-func lacksCopyOn(host ft.HostID) func(*ft.GuestStatus) bool {
-	return func(g *ft.GuestStatus) bool { return g.Copies != nil && !slices.Contains(g.Copies, host) }
+func lacksCopyOn(host ft.HostID) func(*overview.GuestStatus) bool {
+	return func(g *overview.GuestStatus) bool { return g.Copies != nil && !slices.Contains(g.Copies, host) }
 }
 
 func TestOffFirmwareReachesTheReplica(t *testing.T) {
@@ -39,7 +40,7 @@ func TestOffFirmwareReachesTheReplica(t *testing.T) {
 			home.ChangeVariables(uuid)
 			variables, home.TPMs[uuid] = d.Variables(), "restored"
 		})
-		c.awaitLine(40*time.Second, "web", "says what its replica lacks", func(g *ft.GuestStatus) bool {
+		c.awaitLine(40*time.Second, "web", "says what its replica lacks", func(g *overview.GuestStatus) bool {
 			return len(g.Copies) == 1 && strings.Contains(g.Reason, "UEFI variables, state of the TPM")
 		})
 		c.webOn("b", func(*qemusim.Domain) { delete(c.nodes["b"].KVM().Fail, "keep-tpm") })
@@ -99,7 +100,7 @@ func TestOffSetLosesOnlyTheReplicasThatDiffer(t *testing.T) {
 				c.changesImagesOn(changed)
 				c.onA("switch web --to host-b --yes", exit.Failed, "differ from those on host-b")
 				elapse(30*time.Second, "the leader has the time to replace too many replicas")
-				c.awaitLine(time.Minute, "web", "has replaced just the replicas that differed", func(g *ft.GuestStatus) bool {
+				c.awaitLine(time.Minute, "web", "has replaced just the replicas that differed", func(g *overview.GuestStatus) bool {
 					has := func(generation int) bool {
 						return slices.ContainsFunc(g.Replicas, func(r ft.ReplicaStatus) bool { return r.Generation == generation })
 					}

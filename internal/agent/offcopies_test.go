@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/sim/virtsim"
 )
@@ -37,7 +38,7 @@ func withFileStats(t *testing.T, letters string, f func(t *testing.T, c *cluster
 	})
 }
 
-func hasTwoCopies(g *ft.GuestStatus) bool { return len(g.Copies) == 2 }
+func hasTwoCopies(g *overview.GuestStatus) bool { return len(g.Copies) == 2 }
 
 // stopsWithReplica leaves web off on f, with its replica on b.
 func (c *cluster) stopsWithReplica() {
@@ -60,7 +61,7 @@ func (c *cluster) writesOff() {
 
 // wantEqualCopies checks that web gets two copies, and that both have the same data.
 func (c *cluster) wantEqualCopies() {
-	c.awaitLine(3*time.Minute, "web", "has two equal copies", func(g *ft.GuestStatus) bool {
+	c.awaitLine(3*time.Minute, "web", "has two equal copies", func(g *overview.GuestStatus) bool {
 		var all []qemusim.Content
 		for _, host := range g.Copies {
 			c.machineOf(host).WithDomain(uuidOf("web"), func(d *qemusim.Domain) { all = append(all, d.Content()) })
@@ -76,7 +77,7 @@ func TestOffCopyThatIsTornDoesNotCount(t *testing.T) {
 		c.sim.SlowCopies(20 * time.Second)
 		time.AfterFunc(10*time.Second, c.writesOff)
 		c.onA("protect web --to host-c --move --yes", exit.Failed, "was changed while it was being copied")
-		c.awaitLine(time.Second, "web", "keeps its replica", func(g *ft.GuestStatus) bool { return g.Replica == "host-b" })
+		c.awaitLine(time.Second, "web", "keeps its replica", func(g *overview.GuestStatus) bool { return g.Replica == "host-b" })
 		c.onA("protect web --to host-c --move --yes", 0, "")
 		c.wantEqualCopies()
 	})
@@ -102,7 +103,7 @@ func TestOffCopyWithoutItsImageDoesNotCount(t *testing.T) {
 			c.webOn("f", func(d *qemusim.Domain) { c.nodes["f"].KVM().Images[d.Config.Disks[0].Image] = there })
 		}
 		setImage(false)
-		c.awaitLine(10*time.Second, "web", "has only its replica", func(g *ft.GuestStatus) bool { return slices.Equal(g.Copies, []ft.HostID{"host-b"}) })
+		c.awaitLine(10*time.Second, "web", "has only its replica", func(g *overview.GuestStatus) bool { return slices.Equal(g.Copies, []ft.HostID{"host-b"}) })
 		c.onA("status", 0, "WARNING  web is missing a copy")
 		setImage(true)
 		c.awaitLine(10*time.Second, "web", "has two copies again", hasTwoCopies)

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -82,7 +83,7 @@ func TestOperatorsAreHeardUnsettled(t *testing.T) {
 		lead := c.leader("b")
 		silent := c.other(lead, c.nodes["a"], c.nodes["c"], c.nodes["e"], c.nodes["b"])
 		c.kill(silent)
-		c.settledWith("b", func(s ft.Status) bool { return !s.Settled })
+		c.settledWith("b", func(s overview.Status) bool { return !s.Settled })
 		c.twice("b", wire.Operation{Do: ledger.EntryPause}, "paused by ann@host-b")
 		c.twice("b", wire.Operation{Do: ledger.EntryCordon, Target: "host-c"}, "host-c is cordoned")
 		c.twice("b", wire.Operation{Do: ledger.EntryResume}, "resumed")

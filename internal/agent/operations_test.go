@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/sim/qemusim"
@@ -81,7 +82,7 @@ func (c *cluster) wantServing(name string, on ft.HostID) {
 
 func (c *cluster) isDraining(h ft.HostID) bool {
 	s, _ := c.nodes["d"].client.Status(c.t.Context())
-	return slices.ContainsFunc(s.Hosts, func(o ft.HostStatus) bool { return o.Name == h && o.Draining })
+	return slices.ContainsFunc(s.Hosts, func(o overview.HostStatus) bool { return o.Name == h && o.Draining })
 }
 
 func TestNothingContinuesACancelledDrain(t *testing.T) {

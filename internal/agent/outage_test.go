@@ -9,10 +9,11 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // watchStatus has check look at web in each status of host-a, until it finds a fault or stop is called.
-func (c *cluster) watchStatus(check func(*ft.Status, *ft.GuestStatus) error) (stop func()) {
+func (c *cluster) watchStatus(check func(*overview.Status, *overview.GuestStatus) error) (stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
@@ -34,14 +35,14 @@ func (c *cluster) watchStatus(check func(*ft.Status, *ft.GuestStatus) error) (st
 
 func TestTheGuestOfASilentHostIsNotSaidToLackItsReplica(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'auto'\n", func(t *testing.T, c *cluster) {
-		defer c.watchStatus(func(s *ft.Status, _ *ft.GuestStatus) error {
+		defer c.watchStatus(func(s *overview.Status, _ *overview.GuestStatus) error {
 			if o := s.OutageOf([]ft.HostID{"host-f"}); o.Down > 0 {
 				return fmt.Errorf("the loss of host-f would do %+v", o)
 			}
 			return nil
 		})()
 		c.stop(c.nodes["f"])
-		c.settledWith("a", func(s ft.Status) bool { return s.OutageOf([]ft.HostID{"host-f"}).Unconfirmed == 1 })
+		c.settledWith("a", func(s overview.Status) bool { return s.OutageOf([]ft.HostID{"host-f"}).Unconfirmed == 1 })
 		c.start("f")
 		c.settled("a", 6)
 		c.webIsWhole()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/virtsim"
 )
 
@@ -122,9 +123,9 @@ func TestGuestOnTwoHosts(t *testing.T) {
 		if !strings.Contains(st.Detail, "is running on both host-b and host-c") {
 			t.Errorf("order %+v, want it to say where the guest runs", st)
 		}
-		frozen := func(s ft.Status) bool {
+		frozen := func(s overview.Status) bool {
 			return slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmSplitBrain && a.Pair == m.Pair }) &&
-				slices.ContainsFunc(s.Pairs, func(l ft.PairStatus) bool { return l.Name == m.Pair && l.Status == ft.PairConflict })
+				slices.ContainsFunc(s.Pairs, func(l overview.PairStatus) bool { return l.Name == m.Pair && l.Status == ft.PairConflict })
 		}
 		c.settledWith("f", frozen)
 		c.every(time.Second, 40*time.Second, func() {
@@ -143,7 +144,7 @@ func TestGuestOnTwoHosts(t *testing.T) {
 			t.Errorf("%v: %+v, want done", m, got)
 		}
 		c.once(p)
-		c.settledWith("f", func(s ft.Status) bool { return len(s.Alarms) == 0 && s.Settled })
+		c.settledWith("f", func(s overview.Status) bool { return len(s.Alarms) == 0 && s.Settled })
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control"
 	"ftagent/internal/monitor/webui"
@@ -107,10 +108,10 @@ func (s pageSource) leader() (webui.Leader, error) {
 	}
 }
 
-func (s pageSource) Status(ctx context.Context) (ft.Status, error) {
+func (s pageSource) Status(ctx context.Context) (overview.Status, error) {
 	from, err := s.leader()
 	if err != nil {
-		return ft.Status{}, err
+		return overview.Status{}, err
 	}
 	return from.Status(ctx)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -30,7 +31,7 @@ func TestAHostHasPagesOfAnotherSize(t *testing.T) {
 			n.SetOffer(ft.HostOffer{HugePages: []ft.HugePages{{SizeKiB: size, Free: 1 << 20}}})
 		}
 		c.apply("b", plan)
-		s := c.settledWith("b", func(s ft.Status) bool { return s.Summary.Compliant == len(s.Pairs) })
+		s := c.settledWith("b", func(s overview.Status) bool { return s.Summary.Compliant == len(s.Pairs) })
 		if rv := c.ended("b", time.Minute); rv.Run.Follows == "" {
 			t.Errorf("%+v: want a plan that follows a refusal", rv.Run.Moves)
 		}

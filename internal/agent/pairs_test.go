@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -50,8 +51,8 @@ func TestPairSetAndUnset(t *testing.T) {
 				t.Errorf("metadata of %s (-got +want):\n%s", tt.domain, diff)
 			}
 		}
-		c.settledWith("b", func(s ft.Status) bool {
-			return slices.ContainsFunc(s.Pairs, func(l ft.PairStatus) bool { return l.Name == "db" && l.Status == ft.PairCompliant })
+		c.settledWith("b", func(s overview.Status) bool {
+			return slices.ContainsFunc(s.Pairs, func(l overview.PairStatus) bool { return l.Name == "db" && l.Status == ft.PairCompliant })
 		})
 		if err := at.UnsetPair(t.Context(), "db"); err != nil {
 			t.Fatal(err)
@@ -98,8 +99,8 @@ func TestUnsetWhileAHostIsUnheard(t *testing.T) {
 		f.end = nil
 		f.Freeze(true)
 		c.run(f) // its guests are not known since it started
-		s := c.settledWith("b", func(s ft.Status) bool { return s.Settled && len(s.Alarms) > 0 })
-		i := slices.IndexFunc(s.Pairs, func(l ft.PairStatus) bool {
+		s := c.settledWith("b", func(s overview.Status) bool { return s.Settled && len(s.Alarms) > 0 })
+		i := slices.IndexFunc(s.Pairs, func(l overview.PairStatus) bool {
 			return l.Primary != nil && len(l.Secondaries) > 0 && l.Primary.Host != "host-f" && l.FirstSecondary().Host != "host-f"
 		})
 		name := s.Pairs[i].Name
@@ -107,8 +108,8 @@ func TestUnsetWhileAHostIsUnheard(t *testing.T) {
 			t.Fatal(err)
 		}
 		elapse(20*time.Second, "the pair has the time to come back")
-		s = c.settledWith("b", func(s ft.Status) bool { return s.Settled })
-		if slices.ContainsFunc(s.Pairs, func(l ft.PairStatus) bool { return l.Name == name }) || len(s.Pairs) != 5 {
+		s = c.settledWith("b", func(s overview.Status) bool { return s.Settled })
+		if slices.ContainsFunc(s.Pairs, func(l overview.PairStatus) bool { return l.Name == name }) || len(s.Pairs) != 5 {
 			t.Errorf("%s is unset, and status has %d pairs: %+v", name, len(s.Pairs), s.Pairs)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/sim/memnet"
 )
@@ -182,7 +183,7 @@ func (c *cluster) disturbed(what string, after time.Duration, cut func()) {
 			c.carry(name, at[0], hostOf(home))
 		}
 	}
-	c.settledWith("b", func(s ft.Status) bool { return s.Settled && s.Summary.NonCompliant == 2 })
+	c.settledWith("b", func(s overview.Status) bool { return s.Settled && s.Summary.NonCompliant == 2 })
 }
 
 // first returns the end of the run of a plan, not that of one that follows it.

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/sim/virtsim"
 )
@@ -45,7 +46,7 @@ func TestStalePlanNamesEveryChange(t *testing.T) {
 		one, two := p.Moves[0], p.Moves[2]
 		c.carry(one.Domain, one.From, one.To)
 		c.operate("b", wire.Operation{Do: ledger.EntryCordon, Target: string(two.To)})
-		c.settledWith("b", func(s ft.Status) bool { return s.Summary.Compliant == 4 })
+		c.settledWith("b", func(s overview.Status) bool { return s.Summary.Compliant == 4 })
 		err := c.nodes["b"].client.Apply(t.Context(), p.ID, wire.ApplyRequest{})
 		wantFault(t, "apply", err, ft.FaultRefused, fmt.Sprintf("%s is on %s, not on %s as planned", one.Domain, one.To, one.From))
 		wantFault(t, "apply", err, ft.FaultRefused, fmt.Sprintf("%s is cordoned", two.To))
@@ -96,7 +97,7 @@ func TestCancelHasNothingFollow(t *testing.T) {
 		m, _ := c.moveOf(p, "vm-1s")
 		c.machineOf(m.To).Next(virtsim.Script{Break: errBroken})
 		c.apply("b", p)
-		c.settledWith("b", func(s ft.Status) bool { return s.Run.Outcome == ft.RunPartly })
+		c.settledWith("b", func(s overview.Status) bool { return s.Run.Outcome == ft.RunPartly })
 		c.twice("b", wire.Operation{Do: ledger.EntryCancel, Reason: "not today"}, "no follow-up plan will be created")
 		c.throughout(2*time.Minute, func() {
 			if s := c.settled("b", 6); s.Run.Plan != p.ID || s.Run.Outcome != ft.RunPartly {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -92,7 +93,7 @@ func TestAReplicatedPairIsPromoted(t *testing.T) {
 		c.within(time.Minute, "vm-6 is promoted", func() error { return c.primaryOf("b", "vm-6", "e") })
 		c.within(time.Minute, "vm-4 is promoted", func() error { return c.primaryOf("b", "vm-4", "a") })
 		c.kill(c.leader("b"))
-		c.settledWith("b", func(ft.Status) bool { return true })
+		c.settledWith("b", func(overview.Status) bool { return true })
 		c.throughout(time.Minute, func() {
 			for _, pair := range []string{"vm-4", "vm-6"} {
 				if got := ran(pair); len(got) != 1 {

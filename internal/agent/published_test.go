@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -92,7 +93,7 @@ func TestPublishedChangesAreIdempotent(t *testing.T) {
 		c.request("POST /guests/web/failover", `{"from": "host-d"}`, http.StatusConflict, `"code":"refused"`)
 		c.changes("PATCH /settings", `{"set": {"failover.mode": "confirm"}}`)
 		c.losePower("d")
-		c.awaitLine(time.Minute, "web", "can be failed over", func(g *ft.GuestStatus) bool { return g.Recovery == ft.RecoveryConfirm })
+		c.awaitLine(time.Minute, "web", "can be failed over", func(g *overview.GuestStatus) bool { return g.Recovery == overview.RecoveryConfirm })
 		c.request("POST /guests/web/failover", `{"from": "host-f"}`, http.StatusConflict, "web is on host-d")
 		c.changes("POST /guests/web/failover", `{"from": "host-d"}`)
 		c.request("GET /guests/web", "", http.StatusOK, `"state":"running"`)
@@ -100,7 +101,7 @@ func TestPublishedChangesAreIdempotent(t *testing.T) {
 		c.request("GET /events", "", http.StatusOK, "the protection of web is ended")
 
 		c.changes("PUT /rules/sh*", `{"delay_s": 600}`)
-		c.awaitLine(time.Minute, "shop", "matches the rule", func(g *ft.GuestStatus) bool { return g.Rule != nil })
+		c.awaitLine(time.Minute, "shop", "matches the rule", func(g *overview.GuestStatus) bool { return g.Rule != nil })
 		c.changes("DELETE /guests/shop/protection", "")
 		c.onA("rule list", 0, "exempt")
 		c.changes("DELETE /rules/sh*", "")

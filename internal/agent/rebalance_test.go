@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/sim/virtsim"
 )
@@ -69,8 +70,8 @@ func TestDestinationRefuses(t *testing.T) {
 		c.guard()
 		// host-c has capacity for only one secondary, so vm-1s waits until vm-5s has left.
 		c.nodes["c"].Start(ft.Guest{UUID: uuidOf("other"), Name: "other", Demand: ft.Resources{MemoryMiB: 66 << 10}})
-		c.settledWith("b", func(s ft.Status) bool {
-			return slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == "host-c" && h.Free.MemoryMiB == 2<<10 })
+		c.settledWith("b", func(s overview.Status) bool {
+			return slices.ContainsFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Name == "host-c" && h.Free.MemoryMiB == 2<<10 })
 		})
 		p := swapPlan(c, "b")
 		m, _ := c.moveOf(p, "vm-5s")
@@ -124,11 +125,11 @@ func TestApplyIsRefused(t *testing.T) {
 		stale := swapPlan(c, "b")
 		m := stale.Moves[0]
 		c.carry(m.Domain, m.From, m.To)
-		c.settledWith("b", func(s ft.Status) bool { return s.Summary.Compliant == 4 })
+		c.settledWith("b", func(s overview.Status) bool { return s.Summary.Compliant == 4 })
 		wantFault(t, "apply a stale plan", at.Apply(t.Context(), stale.ID, wire.ApplyRequest{By: "test"}), ft.FaultRefused,
 			m.Domain+" is on "+string(m.To)+", not on "+string(m.From)+" as planned")
 		c.carry(m.Domain, m.To, m.From)
-		c.settledWith("b", func(s ft.Status) bool { return s.Summary.Compliant == 3 })
+		c.settledWith("b", func(s overview.Status) bool { return s.Summary.Compliant == 3 })
 
 		p := c.begin("b")
 		wantFault(t, "apply again", at.Apply(t.Context(), p.ID, wire.ApplyRequest{By: "test"}), ft.FaultRefused, "already running")

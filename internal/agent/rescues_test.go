@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // withPager is withRequired with a receiver. told returns its messages about failovers and restarts.
@@ -61,7 +62,7 @@ func TestTheFailoversOfALostLeaderAreNotifiedOnce(t *testing.T) {
 			t.Errorf("got %v failovers, want 2", got)
 		}
 		c.ftctl(desk, "leader", "transfer", map[string]string{"a": "host-c", "c": "host-a"}[first.letter])
-		c.settledWith("b", func(s ft.Status) bool { return *s.Leader != first.name })
+		c.settledWith("b", func(s overview.Status) bool { return *s.Leader != first.name })
 		c.throughout(30*time.Second, func() {
 			if got := told(); len(got) != 1 || c.leader("b") == first {
 				t.Errorf("got %q, want one message, and another leader than %s", got, first.name)

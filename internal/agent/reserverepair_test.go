@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // removeExampleGuests removes the replicated pairs with which each host begins.
@@ -81,7 +82,7 @@ func TestAnAutomaticFailbackNeedsNoRebalance(t *testing.T) {
 	afterMaintenance(t, func(_ *testing.T, c *cluster, awaitProtected func()) {
 		c.onA("config set auto.failback 5s --yes", 0, "")
 		for i := range 4 {
-			c.awaitLine(3*time.Minute, fmt.Sprint("c", i+1), "has returned", func(g *ft.GuestStatus) bool { return g.Failback.State == ft.FailbackDone })
+			c.awaitLine(3*time.Minute, fmt.Sprint("c", i+1), "has returned", func(g *overview.GuestStatus) bool { return g.Failback.State == ft.FailbackDone })
 		}
 		c.onA("status", 0, "degraded")
 		awaitProtected()
@@ -102,12 +103,12 @@ func TestTheReserveIsRepairedAfterAutomaticFailbacks(t *testing.T) {
 				c.startSized(letter, fmt.Sprint(letter, i+1), 512)
 			}
 		}
-		awaitAll := func(what string, holds func(*ft.GuestStatus) bool) {
+		awaitAll := func(what string, holds func(*overview.GuestStatus) bool) {
 			t.Helper()
 			c.within(10*time.Minute, "every guest "+what, func() error {
 				elapse(5*time.Second, "a status is costly")
 				s, err := c.nodes["a"].client.Status(t.Context())
-				others := slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestStatus) bool { return holds(&g) })
+				others := slices.DeleteFunc(slices.Clone(s.Guests), func(g overview.GuestStatus) bool { return holds(&g) })
 				if err == nil && len(others) > 0 {
 					err = fmt.Errorf("%d of %d do not, such as %+v", len(others), len(s.Guests), others[0])
 				}
@@ -121,11 +122,11 @@ func TestTheReserveIsRepairedAfterAutomaticFailbacks(t *testing.T) {
 		awaitAll("is protected", lineIsProtected)
 		for _, letter := range []string{"f", "d"} {
 			c.losePower(letter)
-			awaitAll("has left host-"+letter, func(g *ft.GuestStatus) bool {
+			awaitAll("has left host-"+letter, func(g *overview.GuestStatus) bool {
 				return g.Host != hostOf(letter) && g.Replica != "" && g.Replica != hostOf(letter) && g.Sync == nil
 			})
 			c.regainPower(letter)
-			awaitAll("has returned", func(g *ft.GuestStatus) bool { return g.Host == g.PreferredHost && !g.Failback.Open() })
+			awaitAll("has returned", func(g *overview.GuestStatus) bool { return g.Host == g.PreferredHost && !g.Failback.Open() })
 		}
 		c.onA("status", 0, "degraded")
 		c.leads("c")

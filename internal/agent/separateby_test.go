@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -35,8 +36,8 @@ func TestOwnSeparation(t *testing.T) {
 			if err := at.SetGroup(t.Context(), group); err != nil {
 				t.Fatal(err)
 			}
-			c.settledWith("b", func(s ft.Status) bool {
-				i := slices.IndexFunc(s.Pairs, func(p ft.PairStatus) bool { return p.Name == "db" })
+			c.settledWith("b", func(s overview.Status) bool {
+				i := slices.IndexFunc(s.Pairs, func(p overview.PairStatus) bool { return p.Name == "db" })
 				return i >= 0 && s.Pairs[i].Status == tt.want && len(s.Groups) == 1 && s.Groups[0].Status == tt.want && slices.Equal(s.Groups[0].SeparateBy, tt.by)
 			})
 		}

@@ -8,18 +8,19 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/sim/virtsim"
 )
 
 // awaitFlaw waits until web is degraded by the given flaw, or protected if that is empty.
-func (c *cluster) awaitFlaw(want ft.Flaw) {
+func (c *cluster) awaitFlaw(want overview.Flaw) {
 	c.t.Helper()
-	level := ft.ProtectionLevelDegraded
+	level := overview.ProtectionLevelDegraded
 	if want == "" {
-		level = ft.ProtectionLevelProtected
+		level = overview.ProtectionLevelProtected
 	}
-	c.awaitLine(2*time.Minute, "web", "is "+string(level)+" "+string(want), func(g *ft.GuestStatus) bool {
+	c.awaitLine(2*time.Minute, "web", "is "+string(level)+" "+string(want), func(g *overview.GuestStatus) bool {
 		return g.Protection == level && g.IfLost.Flaw == want
 	})
 }
@@ -40,13 +41,13 @@ func TestAGuestThatIsDegradedByItsSetupStillMovesAndFailsOver(t *testing.T) {
 	const nvdimm = "its memory device (nvdimm) stores data that is not replicated"
 	withAddressHooks(t, everyone, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		awaitBothReplicas := func() {
-			c.awaitLine(2*time.Minute, "web", "is degraded with both replicas", func(g *ft.GuestStatus) bool {
-				return g.IfLost.Flaw == ft.FlawDevice && ft.CountInSync(g.Replicas) == 2
+			c.awaitLine(2*time.Minute, "web", "is degraded with both replicas", func(g *overview.GuestStatus) bool {
+				return g.IfLost.Flaw == overview.FlawDevice && ft.CountInSync(g.Replicas) == 2
 			})
 		}
 		c.answers("protect web --replicas 2 --yes", 0, "web is protected by 2 replicas")
 		c.webOn("f", func(d *qemusim.Domain) { d.Config.Unfit = nvdimm })
-		c.awaitFlaw(ft.FlawDevice)
+		c.awaitFlaw(overview.FlawDevice)
 		c.answers("status web", 0, nvdimm)
 		c.answers("drain host-f --primaries --yes", 0, "")
 		c.answers("drain host-f --abort --yes", 0, "")
@@ -57,12 +58,12 @@ func TestAGuestThatIsDegradedByItsSetupStillMovesAndFailsOver(t *testing.T) {
 		awaitBothReplicas()
 
 		c.powerOff("e")
-		c.awaitLine(2*time.Minute, "web", "is failed over", func(g *ft.GuestStatus) bool {
-			return g.State == ft.ServiceRunning && g.Host != "host-e" && ft.CountInSync(g.Replicas) == 2
+		c.awaitLine(2*time.Minute, "web", "is failed over", func(g *overview.GuestStatus) bool {
+			return g.State == overview.ServiceRunning && g.Host != "host-e" && ft.CountInSync(g.Replicas) == 2
 		})
 		// If web now runs on one of the two remaining voters, the status names that graver reason first.
 		c.answers("voters replace host-e host-f --yes", 0, "")
-		c.awaitLine(2*time.Minute, "web", "still has its flaw", func(g *ft.GuestStatus) bool {
+		c.awaitLine(2*time.Minute, "web", "still has its flaw", func(g *overview.GuestStatus) bool {
 			return g.IsReplicated() && strings.Contains(g.Reason, nvdimm)
 		})
 	})
@@ -75,14 +76,14 @@ func TestAFailoverThatWouldWaitForAnOperator(t *testing.T) {
 			{"config set failover.mode off", "failover.mode is off", "config set failover.mode auto"},
 		} {
 			c.answers(tt.begin, 0, "")
-			c.awaitFlaw(ft.FlawOperator)
+			c.awaitFlaw(overview.FlawOperator)
 			c.answers("check", 1, tt.reason+", so its failover would wait for an operator")
 			c.answers("status web", 0, "ftctl "+tt.end)
 			c.answers(tt.end, 0, "")
 			c.awaitFlaw("")
 		}
 		c.answers("protect web --require-watchdog --yes", 0, "")
-		c.awaitFlaw(ft.FlawOperator)
+		c.awaitFlaw(overview.FlawOperator)
 
 		c.answers("config set failover.mode confirm", 0, "")
 		c.awaitFlaw("")
@@ -100,7 +101,7 @@ func TestALibvirtHookThatDoesNotWorkDegradesTheGuest(t *testing.T) {
 		n.hasNoLibvirtHook = true
 		c.stop(n)
 		c.start("f")
-		c.awaitFlaw(ft.FlawLibvirtHook)
+		c.awaitFlaw(overview.FlawLibvirtHook)
 		c.answers("status web", 0, "libvirt hook does not work on host-f")
 	})
 }
@@ -109,7 +110,7 @@ func TestATransientGuestIsDegradedUntilItIsDefined(t *testing.T) {
 	withRequired(t, func(_ *testing.T, c *cluster) {
 		var definition *qemusim.Definition
 		c.onWeb("f", func(d *qemusim.Domain) { definition, d.Config = d.Config, nil })
-		c.awaitFlaw(ft.FlawTransient)
+		c.awaitFlaw(overview.FlawTransient)
 		c.onA("status web", 0, "run virsh define on host-f")
 		c.onWeb("f", func(d *qemusim.Domain) { d.Config = definition })
 		c.awaitFlaw("")
@@ -118,7 +119,7 @@ func TestATransientGuestIsDegradedUntilItIsDefined(t *testing.T) {
 
 func TestSharedDisksWithoutAFenceDeviceDegradeTheGuest(t *testing.T) {
 	withCreatedWeb(t, "abf", addSharedDisk, func(_ *testing.T, c *cluster) {
-		c.awaitFlaw(ft.FlawOperator)
+		c.awaitFlaw(overview.FlawOperator)
 		c.onA("status web", 0, "it has shared disks and host-f has no fence device")
 	})
 }

@@ -10,13 +10,14 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/qemusim"
 )
 
 // keepsUntilDiscarded checks that the only stale copy stays on a host until it is discarded by name.
 func (c *cluster) keepsUntilDiscarded(letter string, kind ft.StaleCopyKind) {
 	c.t.Helper()
-	var staleCopy ft.StaleCopy
+	var staleCopy overview.StaleCopy
 	c.within(time.Minute, "the status names the leftover", func() error {
 		s, err := c.nodes["a"].client.Status(c.t.Context())
 		if err != nil || len(s.StaleCopies) != 1 {

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 const keepStaleTwoMinutes = "[failover]\nmode = 'auto'\n[protect]\nkeep_stale = '2m'\nrebuild_after = '1h'\n"
@@ -71,7 +72,7 @@ func TestASafeCopyDoesNotExpireWhileItsGuestIsDegraded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		web := s.Pairs[slices.IndexFunc(s.Pairs, func(p ft.PairStatus) bool { return p.Name == "web" })]
+		web := s.Pairs[slices.IndexFunc(s.Pairs, func(p overview.PairStatus) bool { return p.Name == "web" })]
 		replica := string(web.FirstSecondary().Host)
 		letter := replica[len(replica)-1:]
 		c.losePower(letter)

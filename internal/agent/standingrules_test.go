@@ -8,11 +8,12 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
 // awaitLine waits until the line of a guest in the status has some property.
-func (c *cluster) awaitLine(limit time.Duration, name, what string, holds func(*ft.GuestStatus) bool) {
+func (c *cluster) awaitLine(limit time.Duration, name, what string, holds func(*overview.GuestStatus) bool) {
 	c.t.Helper()
 	c.within(limit, name+" "+what, func() error {
 		s, err := c.nodes["a"].client.Status(c.t.Context())
@@ -28,11 +29,11 @@ func (c *cluster) awaitLine(limit time.Duration, name, what string, holds func(*
 	})
 }
 
-func lineIsProtected(g *ft.GuestStatus) bool {
+func lineIsProtected(g *overview.GuestStatus) bool {
 	return summary.DisplayStateOf(g) == summary.Protected && !summary.Short(g)
 }
 
-func lineIsRefused(g *ft.GuestStatus) bool { return summary.StageOf(g) == ft.RuleRefused }
+func lineIsRefused(g *overview.GuestStatus) bool { return summary.StageOf(g) == ft.RuleRefused }
 
 // failImages makes some hosts fail to create the image of web.
 func (c *cluster) failImages(letters string, err error) {
@@ -56,7 +57,7 @@ func TestARuleProtectsItsGuests(t *testing.T) {
 		c.onA("rule list", 0, "will protect it later (paused")
 		c.onA("unprotect shop --yes", 0, "is now exempt")
 		c.onA("resume", 0, "")
-		c.awaitLine(time.Minute, "web", "has two replicas", func(g *ft.GuestStatus) bool { return lineIsProtected(g) && g.Wanted == 2 })
+		c.awaitLine(time.Minute, "web", "has two replicas", func(g *overview.GuestStatus) bool { return lineIsProtected(g) && g.Wanted == 2 })
 		c.onA("status web", 0, "priority 7")
 		c.onA("status", 0, "has exempted shop")
 

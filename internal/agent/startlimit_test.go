@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -55,7 +56,7 @@ func TestAStartBeyondTheMemoryLimitIsRefused(t *testing.T) {
 
 		c.onA("pause", 0, "")
 		c.nodes["c"].Kill(uuidOf("batch"))
-		c.awaitLine(time.Minute, "batch", "is down", func(g *ft.GuestStatus) bool { return g.State == ft.ServiceDown })
+		c.awaitLine(time.Minute, "batch", "is down", func(g *overview.GuestStatus) bool { return g.State == overview.ServiceDown })
 		c.onA("start batch", 0, "batch runs on host-c")
 	})
 }

@@ -27,6 +27,7 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/rollback"
@@ -246,7 +247,7 @@ func (r recording) checkCluster() {
 		}
 	}
 	c.start("ab")
-	c.settledWith("a", func(s ft.Status) bool { return s.Settled })
+	c.settledWith("a", func(s overview.Status) bool { return s.Settled })
 	c.awaitLedgerVersion("ab", ft.LedgerMinimum)
 	client := c.nodes["a"].client
 

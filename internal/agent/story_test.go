@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
 // settled waits until the agent of a machine returns a status in which all hosts were heard and this many are alive.
-func (c *cluster) settled(at string, alive int) ft.Status {
+func (c *cluster) settled(at string, alive int) overview.Status {
 	c.t.Helper()
-	var s ft.Status
+	var s overview.Status
 	c.within(30*time.Second, "a settled view at "+at, func() (err error) {
 		if s, err = c.nodes[at].client.Status(c.t.Context()); err != nil {
 			return err
@@ -36,7 +37,7 @@ func (c *cluster) settled(at string, alive int) ft.Status {
 }
 
 // up starts all six agents and waits until each has heard of the others, and the leader from all of them.
-func (c *cluster) up() ft.Status {
+func (c *cluster) up() overview.Status {
 	c.t.Helper()
 	c.start(everyone)
 	c.within(30*time.Second, "each host knows the others", func() error {
@@ -109,9 +110,9 @@ func (c *cluster) carry(domain string, from, to ft.HostID) {
 }
 
 // settledWith waits until ok accepts the status on a machine.
-func (c *cluster) settledWith(at string, ok func(ft.Status) bool) ft.Status {
+func (c *cluster) settledWith(at string, ok func(overview.Status) bool) overview.Status {
 	c.t.Helper()
-	var s ft.Status
+	var s overview.Status
 	c.within(30*time.Second, "a certain status at "+at, func() (err error) {
 		if s, err = c.nodes[at].client.Status(c.t.Context()); err == nil && !ok(s) {
 			err = fmt.Errorf("%+v %+v, settled %v %s, run %+v", s.Summary, s.Alarms, s.Settled, s.Unsettled, s.Run)

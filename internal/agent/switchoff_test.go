@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -112,7 +113,7 @@ func TestTheLeaderCannotSwitchAHostOff(t *testing.T) {
 		}
 		c.start("f")
 		c.isolate(c.nodes["f"], false)
-		c.settledWith("b", func(s ft.Status) bool { return stateIn(s, "host-f") == ft.StateAlive && s.Controls == nil })
+		c.settledWith("b", func(s overview.Status) bool { return stateIn(s, "host-f") == ft.StateAlive && s.Controls == nil })
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -27,7 +28,7 @@ func TestSwitchOfAnApplicationsLeader(t *testing.T) {
 		if err := cl.SetGroup(t.Context(), ft.GroupSet{Name: "db", Members: []string{"web", "vm-1p"}}); err != nil {
 			t.Fatal(err)
 		}
-		c.settledWith("a", func(s ft.Status) bool { return len(s.Groups) == 1 })
+		c.settledWith("a", func(s overview.Status) bool { return len(s.Groups) == 1 })
 		change := func(want ft.FailoverPhase) (f *ft.Failover) {
 			if _, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Switch: true, By: "ann"}); err != nil {
 				t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/memnet"
 )
 
@@ -37,10 +38,10 @@ func TestTheStatusIsTrueDuringAndAfterASwitchover(t *testing.T) {
 }
 
 // survivesItsHost returns an error unless all parts of a status agree that a guest is protected.
-func survivesItsHost(s *ft.Status, g *ft.GuestStatus) error {
+func survivesItsHost(s *overview.Status, g *overview.GuestStatus) error {
 	p, o := s.PairsByName()[g.Pair], s.OutageOf([]ft.HostID{g.Host})
 	switch {
-	case g.Protection != ft.ProtectionLevelProtected || len(s.Alarms) > 0:
+	case g.Protection != overview.ProtectionLevelProtected || len(s.Alarms) > 0:
 		return fmt.Errorf("it is %s, with the alarms %v", g.Protection, s.Alarms)
 	case p.Status != ft.PairCompliant || p.Reason != "" || p.Exposed():
 		return fmt.Errorf("its pair is %v: %s", p.Status, p.Why())

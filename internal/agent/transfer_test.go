@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -20,7 +21,7 @@ func (c *cluster) handOver(at string) (old, now *node) {
 	if err != nil || info.Leader == old.name {
 		c.t.Fatalf("transfer from %s: %+v, %v", old.name, info, err)
 	}
-	s := c.settledWith(at, func(s ft.Status) bool { return s.Settled && s.Leader != nil && *s.Leader == info.Leader })
+	s := c.settledWith(at, func(s overview.Status) bool { return s.Settled && s.Leader != nil && *s.Leader == info.Leader })
 	return old, c.machineOf(*s.Leader)
 }
 
@@ -97,8 +98,8 @@ func TestTransferIsRefused(t *testing.T) {
 		}
 		c.settled("b", 6)
 		c.kill(lead)
-		c.settledWith("b", func(s ft.Status) bool {
-			return slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == lead.name && h.State == ft.StateDead })
+		c.settledWith("b", func(s overview.Status) bool {
+			return slices.ContainsFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Name == lead.name && h.State == ft.StateDead })
 		})
 		_, err = at.Transfer(t.Context(), wire.TransferRequest{To: lead.name})
 		wantFault(t, "to a dead host", err, ft.FaultRefused, "is not alive")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -68,7 +69,7 @@ func TestPairsAndGroupsOnHostsThatCannotMirror(t *testing.T) {
 		if err := at.SetGroup(t.Context(), ft.GroupSet{Name: "db", Members: members}); err != nil {
 			t.Fatal(err)
 		}
-		c.settledWith("b", func(s ft.Status) bool { return len(s.Groups) == 1 && s.Groups[0].Status == ft.PairNonCompliant })
+		c.settledWith("b", func(s overview.Status) bool { return len(s.Groups) == 1 && s.Groups[0].Status == ft.PairNonCompliant })
 		c.awaitLedgerVersion(c.voters, ft.LedgerNewest)
 		plan, err := at.Propose(t.Context(), wire.PlanRequest{})
 		if err == nil {
@@ -77,7 +78,7 @@ func TestPairsAndGroupsOnHostsThatCannotMirror(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.settledWith("b", func(s ft.Status) bool {
+		c.settledWith("b", func(s overview.Status) bool {
 			return s.Groups[0].Status == ft.PairCompliant && s.Summary.Compliant == s.Summary.Pairs && s.Run.Outcome == ft.RunDone
 		})
 	})

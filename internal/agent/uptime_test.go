@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/incident"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -43,9 +44,9 @@ func TestANewLeaderKnowsTheGuestsOfADeadHost(t *testing.T) {
 	withShopOnC(t, func(t *testing.T, c *cluster) {
 		before := c.settled("a", 6).GuestCount.Guests
 		c.losePower("c")
-		s := c.settledWith("a", func(s ft.Status) bool {
-			return slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool {
-				return g.Name == "shop" && g.State == ft.ServiceDown && g.Cause == "host-c"
+		s := c.settledWith("a", func(s overview.Status) bool {
+			return slices.ContainsFunc(s.Guests, func(g overview.GuestStatus) bool {
+				return g.Name == "shop" && g.State == overview.ServiceDown && g.Cause == "host-c"
 			})
 		})
 		if incomplete := summary.Incomplete(s.GuestCount); s.GuestCount.Guests != before || len(s.Guests) != before || strings.Contains(incomplete, "cannot name") {

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -75,8 +75,8 @@ func TestAVerificationNeverDestroysTheReplicasVersion(t *testing.T) {
 					c.onA("verify web", exit.Failed, "still differs")
 				}
 				if name == "running" {
-					c.awaitLine(time.Second, "web", "is degraded", func(g *ft.GuestStatus) bool {
-						return g.Protection == ft.ProtectionLevelDegraded && strings.Contains(g.Reason, "was not repaired")
+					c.awaitLine(time.Second, "web", "is degraded", func(g *overview.GuestStatus) bool {
+						return g.Protection == overview.ProtectionLevelDegraded && strings.Contains(g.Reason, "was not repaired")
 					})
 				} else {
 					c.onA("switch web --yes", exit.Failed, "either may be wrong")
@@ -94,7 +94,7 @@ func TestTheComparisonBeforeASwitchoverSavesTheReplicasVersion(t *testing.T) {
 		c.corruptsOwnDisk()
 		c.onA("switch web --yes", exit.Failed, "needs a new replica first")
 		c.wantReplicasSectorSaved()
-		c.awaitLine(5*time.Second, "web", "has differed", func(g *ft.GuestStatus) bool { return g.Verified.Differed() })
+		c.awaitLine(5*time.Second, "web", "has differed", func(g *overview.GuestStatus) bool { return g.Verified.Differed() })
 	})
 }
 
@@ -110,8 +110,8 @@ func TestAStartInterruptsTheVerificationOfAGuestThatIsOff(t *testing.T) {
 		})
 		c.onA("verify web", exit.Failed, "stopped at")
 		<-started
-		c.awaitLine(10*time.Second, "web", "has kept its replica", func(g *ft.GuestStatus) bool {
-			return g.Protection == ft.ProtectionLevelProtected && slices.Equal(c.replicasOfWeb("f"), []int{1})
+		c.awaitLine(10*time.Second, "web", "has kept its replica", func(g *overview.GuestStatus) bool {
+			return g.Protection == overview.ProtectionLevelProtected && slices.Equal(c.replicasOfWeb("f"), []int{1})
 		})
 	})
 }

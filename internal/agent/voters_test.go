@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/sim/memnet"
 )
@@ -72,7 +73,7 @@ func TestVotersChange(t *testing.T) {
 
 		victim := c.other(c.leader("b"), c.nodes["b"], c.nodes["c"], lead) // a voter that dies
 		c.kill(victim)
-		c.settledWith("b", func(s ft.Status) bool { return stateIn(s, victim.name) == ft.StateDead })
+		c.settledWith("b", func(s overview.Status) bool { return stateIn(s, victim.name) == ft.StateDead })
 		if err := c.change("b", wire.VotersChange{Remove: []ft.HostID{victim.name}, Add: hosts("b")}); err != nil {
 			t.Fatal(err)
 		}
@@ -167,7 +168,7 @@ func TestAVotersLogStaysDamaged(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.run(victim)
-		hurt := func(s ft.Status) bool {
+		hurt := func(s overview.Status) bool {
 			return slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool {
 				return a.Code == ft.AlarmVoters && a.Host == victim.name && strings.Contains(a.Text, "ftctl voters replace "+string(victim.name))
 			})
@@ -180,7 +181,7 @@ func TestAVotersLogStaysDamaged(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.voting("b", sortedLetters(without("ace", victim.letter)+"d"))
-		c.settledWith("b", func(s ft.Status) bool { return !hurt(s) })
+		c.settledWith("b", func(s overview.Status) bool { return !hurt(s) })
 	})
 }
 
@@ -195,7 +196,7 @@ func TestVoterChangesThatAreRefused(t *testing.T) {
 		wantFault(t, "six voters", c.change("b", wire.VotersChange{Add: hosts("bdf")}), ft.FaultRefused, "6 hosts would vote")
 		victim := c.other(c.leader("b"), c.nodes["b"], c.nodes["d"], c.nodes["f"])
 		c.kill(victim)
-		c.settledWith("b", func(s ft.Status) bool { return stateIn(s, victim.name) == ft.StateDead })
+		c.settledWith("b", func(s overview.Status) bool { return stateIn(s, victim.name) == ft.StateDead })
 		rest := slices.DeleteFunc(hosts("ace"), func(h ft.HostID) bool { return h == victim.name || h == c.leader("b").name })
 		wantFault(t, "remove one that is needed", c.change("b", wire.VotersChange{Remove: rest}), ft.FaultRefused, "not a majority")
 		wantFault(t, "a new raft server for one that is needed", c.change("b", wire.VotersChange{Remove: rest, Add: rest}), ft.FaultRefused, "too few voters would be up")
@@ -309,7 +310,7 @@ func TestTwoHypervisorsAndAWitness(t *testing.T) {
 			t.Errorf("%v: moves %v, want none to the witness", err, p.Moves)
 		}
 		c.kill(c.nodes["c"])
-		c.settledWith("a", func(s ft.Status) bool { return s.Settled && stateIn(s, "host-c") == ft.StateDead })
+		c.settledWith("a", func(s overview.Status) bool { return s.Settled && stateIn(s, "host-c") == ft.StateDead })
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 func TestADetachedDiskIsClosedDuringAResync(t *testing.T) {
@@ -25,7 +26,7 @@ func TestADetachedDiskIsClosedDuringAResync(t *testing.T) {
 				var command sync.WaitGroup
 				defer command.Wait()
 				command.Go(func() { c.onA("protect web --to host-c --yes"+flags, 0, "") })
-				c.awaitLine(time.Minute, "web", "is being copied", func(g *ft.GuestStatus) bool { return g.Sync != nil })
+				c.awaitLine(time.Minute, "web", "is being copied", func(g *overview.GuestStatus) bool { return g.Sync != nil })
 				elapse(3*time.Second, "the disk is detached in the middle of the copy")
 				home.Detach(uuidOf("web"), "vdb")
 				c.within(6*time.Second, "the image is closed", func() error {
@@ -34,7 +35,7 @@ func TestADetachedDiskIsClosedDuringAResync(t *testing.T) {
 					}
 					return nil
 				})
-				c.awaitLine(time.Minute, "web", "has its new replica", func(g *ft.GuestStatus) bool { return lineIsProtected(g) && g.Replica == "host-c" })
+				c.awaitLine(time.Minute, "web", "has its new replica", func(g *overview.GuestStatus) bool { return lineIsProtected(g) && g.Replica == "host-c" })
 			})
 		})
 	}
@@ -48,7 +49,7 @@ func TestADetachedDiskIsClosedWithoutAReplica(t *testing.T) {
 			c.onA("cordon host-"+other, 0, "")
 		}
 		c.losePower("b")
-		c.awaitLine(time.Minute, "web", "has lost its replica", func(g *ft.GuestStatus) bool { return g.Replica == "" })
+		c.awaitLine(time.Minute, "web", "has lost its replica", func(g *overview.GuestStatus) bool { return g.Replica == "" })
 		home.Detach(uuidOf("web"), "vdb")
 		home.RaiseEvent(uuidOf("web"))
 		c.within(3*time.Second, "the image is closed", func() error {
@@ -80,7 +81,7 @@ func TestStoppedGuestsAreNamedAndCounted(t *testing.T) {
 		c.onA(protectWeb, 0, "is protected")
 		c.onA("autostart web on", 0, "")
 		c.onA("stop web --yes", 0, "")
-		c.awaitLine(10*time.Second, "web", "has two copies", func(g *ft.GuestStatus) bool { return len(g.Copies) == 2 })
+		c.awaitLine(10*time.Second, "web", "has two copies", func(g *overview.GuestStatus) bool { return len(g.Copies) == 2 })
 		c.onA("status web", 0, "web is off\n")
 		c.onA("maintain host-f --each true --restart-guests --dry-run", 0, "because autostart is on: web")
 		for _, letter := range "acd" {
@@ -90,7 +91,7 @@ func TestStoppedGuestsAreNamedAndCounted(t *testing.T) {
 		c.onA("drain host-b --yes", exit.Failed, "1 replica of a stopped guest stays (web)")
 
 		c.losePower("b")
-		c.awaitLine(time.Minute, "web", "has one copy", func(g *ft.GuestStatus) bool { return len(g.Copies) == 1 && g.Replica == "" })
+		c.awaitLine(time.Minute, "web", "has one copy", func(g *overview.GuestStatus) bool { return len(g.Copies) == 1 && g.Replica == "" })
 		c.onA("status", 0, "WARNING  web is missing a copy")
 		c.onA("drill host=host-f", 0, "DATA IS LOST")
 	})

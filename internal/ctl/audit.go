@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -110,7 +111,7 @@ func (a *app) audit(ctx context.Context, c Cluster, o auditOptions) error {
 
 // namesByUUID returns a function that finds the name of the guest with a UUID. It reads the status at its first call.
 func namesByUUID(ctx context.Context, c Cluster) func(uuid string) string {
-	status := sync.OnceValue(func() *ft.Status {
+	status := sync.OnceValue(func() *overview.Status {
 		s, _ := c.Status(ctx) // Without the status, the UUID is shown.
 		return &s
 	})

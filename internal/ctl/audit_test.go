@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -74,7 +75,7 @@ func TestAuditHasOutcomes(t *testing.T) {
 func TestTheAuditLineOfAHoldNamesTheGuest(t *testing.T) {
 	f := &fake{
 		Audited:  wire.Audit{Records: []wire.AuditedRequest{{ID: "a", Host: "host-a", What: "point archive=far uuid=u-1 keep_s=3600 hold=3", Outcome: ft.OutcomeDone}}},
-		Reported: ft.Status{Guests: []ft.GuestStatus{{Name: "web", UUID: "u-1"}}},
+		Reported: overview.Status{Guests: []overview.GuestStatus{{Name: "web", UUID: "u-1"}}},
 	}
 	if got := ftctl(t.Context(), f, "audit"); !strings.Contains(got.stdout, "point web archive=far keep_s=3600 hold=3") {
 		t.Errorf("got %+v, want the guest's name", got)

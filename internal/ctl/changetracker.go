@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/changes"
@@ -55,7 +56,7 @@ func (t changeTracker) SetGroup(ctx context.Context, set ft.GroupSet) error {
 
 // pairBefore returns the status of a pair before a request is sent. It returns nil in a dry run, if the pair does not exist, or if
 // the status cannot be read.
-func (t changeTracker) pairBefore(ctx context.Context, name string) *ft.PairStatus {
+func (t changeTracker) pairBefore(ctx context.Context, name string) *overview.PairStatus {
 	if api.IsDryRun(ctx) {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 )
@@ -180,7 +181,7 @@ type tally struct {
 	planned                int // planned counts the pairs that are not protected yet, because a requested change is proceeding normally.
 }
 
-func tallyOf(s *ft.Status) (counts tally) {
+func tallyOf(s *overview.Status) (counts tally) {
 	states := make(map[string]summary.DisplayState, len(s.Pairs))
 	firstCopy, planned := map[string]bool{}, map[string]bool{}
 	for i := range s.Guests {
@@ -190,7 +191,7 @@ func tallyOf(s *ft.Status) (counts tally) {
 		states[g.Pair] = summary.DisplayStateOf(g)
 		if summary.Critical(g) {
 			counts.down = append(counts.down, g.Name)
-		} else if g.State == ft.ServiceDown && g.Cause == "" {
+		} else if g.State == overview.ServiceDown && g.Cause == "" {
 			counts.crashed++
 		}
 	}
@@ -215,7 +216,7 @@ func tallyOf(s *ft.Status) (counts tally) {
 			counts.unprotected++
 		case p.Status == ft.PairNonCompliant:
 			counts.nonCompliant++
-		case p.Lost != ft.LostNothing:
+		case p.Lost != overview.LostNothing:
 			counts.onDeadHost++
 		case p.Status == ft.PairUnknown:
 			counts.unknown++
@@ -230,7 +231,7 @@ func tallyOf(s *ft.Status) (counts tally) {
 
 // evaluate returns the verdict for a status, and the findings that explain it. fromDump is true if the status comes from a
 // file, in which case a missing leader is not a problem.
-func (t thresholds) evaluate(s ft.Status, fromDump bool) (verdict, []string) {
+func (t thresholds) evaluate(s overview.Status, fromDump bool) (verdict, []string) {
 	problems, counts := summary.Problems(&s, time.Now()), tallyOf(&s)
 	findings := t.findings(s, problems, counts)
 	if noLeader := s.Leader == nil || *s.Leader == ""; noLeader && !fromDump {
@@ -240,7 +241,7 @@ func (t thresholds) evaluate(s ft.Status, fromDump bool) (verdict, []string) {
 }
 
 // judge returns the verdict of the most severe problem. The thresholds raise or lower it for the guests that they count.
-func (t thresholds) judge(s *ft.Status, problems []ft.Condition, counts tally) (worst verdict) {
+func (t thresholds) judge(s *overview.Status, problems []ft.Condition, counts tally) (worst verdict) {
 	if s.ViewAgeS > t.maxAgeS {
 		worst = checkWarning
 	}
@@ -266,7 +267,7 @@ func (t thresholds) judge(s *ft.Status, problems []ft.Condition, counts tally) (
 }
 
 // findings returns the phrases of the first line, the most severe first.
-func (t thresholds) findings(s ft.Status, problems []ft.Condition, counts tally) (findings []string) {
+func (t thresholds) findings(s overview.Status, problems []ft.Condition, counts tally) (findings []string) {
 	placement := summary.Placement(&s)
 	report := func(applies bool, format string, args ...any) {
 		if applies {
@@ -281,7 +282,7 @@ func (t thresholds) findings(s ft.Status, problems []ft.Condition, counts tally)
 	report(tooManyMisplaced, "%d of %s non-compliant", counts.nonCompliant, phrase.Count(placement.Pairs, "guest"))
 	short := summary.ShortOfReplicas(&s)
 	report(short != "", "%s", short)
-	missingCopy := len(summary.Where(&s, func(g *ft.GuestStatus) bool { return summary.LacksCopy(g) && !g.Planned }))
+	missingCopy := len(summary.Where(&s, func(g *overview.GuestStatus) bool { return summary.LacksCopy(g) && !g.Planned }))
 	refused := len(summary.AtStage(&s, ft.RuleRefused))
 	report(missingCopy > 0, "%s a copy", phrase.CountOf(missingCopy, "stopped guest is missing", "stopped guests are missing"))
 	report(refused > 0, "%s that a rule cannot protect", phrase.Count(refused, "guest"))
@@ -319,7 +320,7 @@ func (t thresholds) findings(s ft.Status, problems []ft.Condition, counts tally)
 }
 
 // formatPerformanceData returns the plugin's performance data, in the format label=value;warning;critical;minimum;maximum.
-func formatPerformanceData(s ft.Status, t thresholds) string {
+func formatPerformanceData(s overview.Status, t thresholds) string {
 	c := s.Summary
 	critical := ""
 	if t.critical >= 0 {

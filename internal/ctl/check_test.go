@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // troublesShown is how many problems ftctl check lists.
@@ -13,15 +14,15 @@ const troublesShown = 20
 
 // However many warnings there are, the check lists what makes it critical.
 func TestCheckListsTheWorstFirst(t *testing.T) {
-	f := &fake{Reported: ft.Status{Leader: new(ft.HostID("host-a")), Alarms: []ft.Alarm{{Code: ft.AlarmDisk, Host: "host-a", Text: "full"}}}}
+	f := &fake{Reported: overview.Status{Leader: new(ft.HostID("host-a")), Alarms: []ft.Alarm{{Code: ft.AlarmDisk, Host: "host-a", Text: "full"}}}}
 	for i := range 24 {
-		f.Reported.Pairs = append(f.Reported.Pairs, ft.PairStatus{Name: fmt.Sprintf("vm-%d", i+1), Status: ft.PairNonCompliant, Reason: "same rack"})
+		f.Reported.Pairs = append(f.Reported.Pairs, overview.PairStatus{Name: fmt.Sprintf("vm-%d", i+1), Status: ft.PairNonCompliant, Reason: "same rack"})
 	}
-	for i, p := range []ft.PairStatus{{Lost: ft.LostBoth}, {Status: ft.PairConflict}, {Status: ft.PairUnprotected}} {
+	for i, p := range []overview.PairStatus{{Lost: overview.LostBoth}, {Status: ft.PairConflict}, {Status: ft.PairUnprotected}} {
 		p.Name, p.Reason = f.Reported.Pairs[21+i].Name, "down"
 		f.Reported.Pairs[21+i] = p
 	}
-	f.Reported.Groups = []ft.GroupStatus{{Name: "db", Status: ft.PairUnprotected, Reason: "down"}}
+	f.Reported.Groups = []overview.GroupStatus{{Name: "db", Status: ft.PairUnprotected, Reason: "down"}}
 	is := ftctl(t.Context(), f, "check")
 	lines := strings.Split(strings.TrimSpace(is.stdout), "\n")[1:]
 	want := []string{"vm-22 is down: down", "group db is unprotected: down", "vm-23 is in conflict: down", "vm-24 is unknown: down"}

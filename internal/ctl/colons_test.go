@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -18,9 +19,9 @@ func TestAComposedReasonIsNoChain(t *testing.T) {
 		composed = "the replica was not made: disk vda: disk full"
 		shown    = "disk vda, disk full"
 	)
-	f := &fake{Reported: ft.Status{
+	f := &fake{Reported: overview.Status{
 		Version: 1, Level: ft.LevelRack,
-		Pairs: []ft.PairStatus{{Name: "web", Status: ft.PairUnprotected, Reason: composed, Primary: &ft.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: "host-a"}}}},
+		Pairs: []overview.PairStatus{{Name: "web", Status: ft.PairUnprotected, Reason: composed, Primary: &overview.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: "host-a"}}}},
 	}}
 	f.OnEvents = func(wire.EventFilter) ([]ft.Event, error) {
 		return []ft.Event{{Seq: 1, Kind: ft.EventMove, Text: composed}}, nil
@@ -61,7 +62,7 @@ ftctl: libvirt define, "bad: no such bridge"; its host must have the same networ
 
 func TestATypedReasonKeepsItsColons(t *testing.T) {
 	const typed = "ticket: INC-12: new power supply"
-	f := &fake{Reported: ft.Status{Version: 1, Level: ft.LevelRack, Controls: &ft.Controls{Pause: &ft.Pause{AuditInfo: ft.AuditInfo{By: "ann", Reason: typed}}}}}
+	f := &fake{Reported: overview.Status{Version: 1, Level: ft.LevelRack, Controls: &ft.Controls{Pause: &ft.Pause{AuditInfo: ft.AuditInfo{By: "ann", Reason: typed}}}}}
 	f.OnEvents = func(wire.EventFilter) ([]ft.Event, error) {
 		return []ft.Event{{Seq: 1, Kind: ft.EventOperator, Text: "host-b is cordoned", By: "ann", Reason: typed}}, nil
 	}
@@ -78,7 +79,7 @@ func TestAFailureOfAMaintenanceIsToldApartFromItsAuthor(t *testing.T) {
 		AuditInfo: ft.AuditInfo{By: "ann", Reason: "new kernel"}, Batches: [][]ft.HostID{{"host-b"}},
 		Phase: ft.MaintenanceStopped, Before: ft.MaintenanceWorking, Detail: "./upgrade.sh host-b: exit status 1",
 	}
-	f := &fake{Reported: ft.Status{Version: 1, Level: ft.LevelRack, Controls: &ft.Controls{Maintenance: m}}}
+	f := &fake{Reported: overview.Status{Version: 1, Level: ft.LevelRack, Controls: &ft.Controls{Maintenance: m}}}
 	want := regexp.MustCompile(`host-b: exit status 1\n *started, by ann: new kernel\n`)
 	for _, line := range []string{"status", "maintain status"} {
 		if got := ftctl(t.Context(), f, strings.Fields(line)...).stdout; !want.MatchString(got) {

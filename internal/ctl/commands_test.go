@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/ctl/help"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -82,10 +83,10 @@ func TestAnUnknownCommandIsAnError(t *testing.T) {
 // withWindows is a cluster with a protected guest whose pair has another name.
 func withWindows() *fake {
 	status := lineOf("Windows-10", "Windows 10")
-	f := &fake{Reported: ft.Status{Pairs: []ft.PairStatus{status}}, Layout: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}
+	f := &fake{Reported: overview.Status{Pairs: []overview.PairStatus{status}}, Layout: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}
 	f.Layout.Hosts = []ft.Host{{Name: "host-a"}, {Name: "host-b"}}
 	f.Layout.Pairs = []ft.Pair{{Name: status.Name, Mechanism: status.Mechanism, Primary: &status.Primary.Instance, Secondaries: []ft.Instance{status.FirstSecondary().Instance}}}
-	f.Reported.Hosts = []ft.HostStatus{{Host: f.Layout.Hosts[0]}, {Host: f.Layout.Hosts[1]}}
+	f.Reported.Hosts = []overview.HostStatus{{Host: f.Layout.Hosts[0]}, {Host: f.Layout.Hosts[1]}}
 	return f
 }
 
@@ -171,7 +172,7 @@ func TestAnUnknownNameIsAnErrorInEveryCommand(t *testing.T) {
 			return
 		}
 		f := withWindows()
-		f.Reported.GuestCount, f.Reported.Guests = &ft.GuestCount{}, []ft.GuestStatus{{Name: "Windows 10", Pair: "Windows-10"}, {Name: "müller-db"}}
+		f.Reported.GuestCount, f.Reported.Guests = &overview.GuestCount{}, []overview.GuestStatus{{Name: "Windows 10", Pair: "Windows-10"}, {Name: "müller-db"}}
 		if got := ftctl(t.Context(), f, slices.Concat(words, []string{"nobody"}, rest[c.Name()])...); got.code != exit.Usage || !strings.Contains(got.stderr, `"nobody"`) {
 			t.Errorf("%s nobody: %+v", c.CommandPath(), got)
 		}

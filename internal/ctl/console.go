@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -49,7 +50,7 @@ func (a *app) consoleCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if g.State == ft.ServiceOff {
+		if g.State == overview.ServiceOff {
 			return exit.New(exit.Refused, fmt.Sprintf("%s is shut off on %s", g.Name, g.Host), "start it first")
 		}
 		if *viewer && !*ssh {
@@ -106,22 +107,22 @@ func sshFlag(c *cobra.Command) *bool {
 // locateGuest returns the guest with the given name, and its host. It returns an error if that host's libvirt cannot be used: the
 // host is lost or simulated, or the guest is moving. For a replicated pair, the name may also be that of the secondary or of a
 // former primary, which are separate libvirt domains.
-func (a *app) locateGuest(ctx context.Context, name string) (ft.GuestStatus, *ft.HostStatus, error) {
+func (a *app) locateGuest(ctx context.Context, name string) (overview.GuestStatus, *overview.HostStatus, error) {
 	s, err := a.status(ctx)
 	if err != nil {
-		return ft.GuestStatus{}, nil, err
+		return overview.GuestStatus{}, nil, err
 	}
 	g, err := guestNamed(&s, name)
 	if err != nil {
-		return ft.GuestStatus{}, nil, err
+		return overview.GuestStatus{}, nil, err
 	}
 	switch p := summary.PairOf(&s, g); {
 	// The name refers to the guest that was found.
 	case p == nil || p.Mechanism.IsMirroredOrCOLO() || name == g.Name:
 	case len(p.Secondaries) > 0 && p.FirstSecondary().Domain == name:
-		g = &ft.GuestStatus{Name: name, UUID: p.FirstSecondary().UUID, Host: p.FirstSecondary().Host}
+		g = &overview.GuestStatus{Name: name, UUID: p.FirstSecondary().UUID, Host: p.FirstSecondary().Host}
 	case g.FailedOver != nil && g.FailedOver.OldPrimary == name:
-		g = &ft.GuestStatus{Name: name, Host: g.FailedOver.From}
+		g = &overview.GuestStatus{Name: name, Host: g.FailedOver.From}
 	}
 	host := s.HostsByName()[g.Host]
 	hint := summary.Command("ftctl status", g.Name, "")
@@ -141,7 +142,7 @@ func (a *app) locateGuest(ctx context.Context, name string) (ft.GuestStatus, *ft
 var plainLibvirtURI = regexp.MustCompile(`^qemu(?:\+(tls|tcp|ssh|libssh2?))?://(?:\w[\w.-]*@)?(\w[\w.-]*|\[[[:xdigit:]:.]+\])(?::\d+)?/system$`)
 
 // libvirtURI returns the URI at which this machine reaches the libvirt of a host.
-func (a *app) libvirtURI(ctx context.Context, cl Cluster, host *ft.HostStatus, ssh bool) (string, error) {
+func (a *app) libvirtURI(ctx context.Context, cl Cluster, host *overview.HostStatus, ssh bool) (string, error) {
 	if a.target.Host == "" {
 		if here, err := cl.Version(ctx); err != nil || here.Host == host.Name {
 			return localLibvirt, err

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -39,13 +40,13 @@ func TestClientsOfLibvirtFollowAGuest(t *testing.T) {
 		{"console there", "qemu+ssh://host-b/system?command=x", exit.Refused, "not a plain address"},
 		{"console there", "qemu+ssh://-x/system", exit.Refused, "not a plain address"},
 	} {
-		f := &fake{VersionInfo: wire.VersionInfo{Host: "host-a"}, Reported: ft.Status{GuestCount: &ft.GuestCount{}, Guests: []ft.GuestStatus{
+		f := &fake{VersionInfo: wire.VersionInfo{Host: "host-a"}, Reported: overview.Status{GuestCount: &overview.GuestCount{}, Guests: []overview.GuestStatus{
 			{Name: "here", UUID: "u-1", Host: "host-a"},
 			{Name: "there", UUID: "u-2", Host: "host-b"},
-			{Name: "off", Host: "host-b", State: ft.ServiceOff},
+			{Name: "off", Host: "host-b", State: overview.ServiceOff},
 			{Name: "lost", Host: "host-c"},
 		}}}
-		f.Reported.Hosts = []ft.HostStatus{{Host: ft.Host{Name: "host-a"}}, {Host: ft.Host{Name: "host-b"}, HostFacts: ft.HostFacts{Libvirt: tt.uri}}}
+		f.Reported.Hosts = []overview.HostStatus{{Host: ft.Host{Name: "host-a"}}, {Host: ft.Host{Name: "host-b"}, HostFacts: ft.HostFacts{Libvirt: tt.uri}}}
 		var out output
 		code := Run(t.Context(), Options{Args: strings.Fields(tt.line), Stdout: &out, Stderr: &out, Connect: func(Target) (Cluster, error) { return f, nil }})
 		if code != tt.code || !strings.Contains(out.String(), tt.want) {

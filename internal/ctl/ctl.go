@@ -23,6 +23,8 @@ import (
 	"ftagent/internal/ctl/help"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
+	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/monitor/webui"
 )
 
@@ -104,11 +106,11 @@ type app struct {
 	*ui.Console
 	o Options
 
-	dumpFile     string       // dumpFile is the value of --from-dump. It is empty if the command uses a cluster.
-	dump         *ft.Snapshot // dump is the content of dumpFile. It is nil until the file has been read.
+	dumpFile     string         // dumpFile is the value of --from-dump. It is empty if the command uses a cluster.
+	dump         *snapshot.Dump // dump is the content of dumpFile. It is nil until the file has been read.
 	target       Target
 	displayNames map[string]string // displayNames maps pair names to display names. It is nil until first needed.
-	cachedStatus *ft.Status        // cachedStatus supplies details for progress output. It is nil until first needed.
+	cachedStatus *overview.Status  // cachedStatus supplies details for progress output. It is nil until first needed.
 
 	// These are the values of --exit-code, --dry-run and --wait, which several commands have.
 	useExitCode, isDryRun, waitForPlan bool

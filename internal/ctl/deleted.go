@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -15,7 +16,7 @@ import (
 
 // deletedNamed returns the deleted guest with the given UUID or name, or nil. A name matches only if no existing guest has it.
 // If several deleted guests match, the most recently deleted one is returned.
-func deletedNamed(s *ft.Status, name string) (found *ft.DeletedGuest) {
+func deletedNamed(s *overview.Status, name string) (found *ft.DeletedGuest) {
 	for i, g := range s.Deleted {
 		matches := g.UUID == name || g.Name == name && len(summary.Find(s, name)) == 0
 		if matches && (found == nil || g.At.After(found.At)) {
@@ -27,8 +28,8 @@ func deletedNamed(s *ft.Status, name string) (found *ft.DeletedGuest) {
 
 // missingNamed returns a guest that was deleted or has disappeared, or nil. In addition to the guests that deletedNamed finds,
 // it finds by UUID a guest that is missing from its host although no deletion was observed.
-func missingNamed(s *ft.Status, name string) *ft.DeletedGuest {
-	i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.UUID == name && g.State == ft.ServiceUnknown })
+func missingNamed(s *overview.Status, name string) *ft.DeletedGuest {
+	i := slices.IndexFunc(s.Guests, func(g overview.GuestStatus) bool { return g.UUID == name && g.State == overview.ServiceUnknown })
 	if i >= 0 {
 		// No host reports the guest itself, although it is a mirrored or COLO guest.
 		if p := summary.PairOf(s, &s.Guests[i]); p != nil && p.Primary == nil && p.Mechanism.IsMirroredOrCOLO() {

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/operation/disk"
 )
@@ -76,7 +77,7 @@ func (a *app) discard(ctx context.Context, cl Cluster, args []string) error {
 }
 
 // staleCopyNamed returns the stale copy on host that has the given name or UUID.
-func staleCopyNamed(s *ft.Status, name string, host ft.HostID) (ft.StaleCopy, error) {
+func staleCopyNamed(s *overview.Status, name string, host ft.HostID) (overview.StaleCopy, error) {
 	if found := disk.FindCopy(s, name, host); found != nil {
 		return *found, nil
 	}
@@ -84,5 +85,5 @@ func staleCopyNamed(s *ft.Status, name string, host ft.HostID) (ft.StaleCopy, er
 	if deleted := deletedNamed(s, name); deleted != nil {
 		hint = "ftctl unprotect " + text.Shell(deleted.UUID) + " removes the replicas of the deleted guest, which may be its last copies"
 	}
-	return ft.StaleCopy{}, exit.New(exit.Usage, fmt.Sprintf("%q has no stale copy of %q", host, name), hint)
+	return overview.StaleCopy{}, exit.New(exit.Usage, fmt.Sprintf("%q has no stale copy of %q", host, name), hint)
 }

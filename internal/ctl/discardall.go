@@ -9,14 +9,15 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation/disk"
 )
 
 // discardedCopies is the result of ftctl discard --all.
 type discardedCopies struct {
-	Deleted []ft.StaleCopy `json:"deleted"` // the copies that were deleted, or that a dry run would delete
-	Kept    []ft.StaleCopy `json:"kept"`    // the copies that were left alone
-	host    ft.HostID      // the host to which the command is limited, if any
+	Deleted []overview.StaleCopy `json:"deleted"` // the copies that were deleted, or that a dry run would delete
+	Kept    []overview.StaleCopy `json:"kept"`    // the copies that were left alone
+	host    ft.HostID            // the host to which the command is limited, if any
 }
 
 // discardAll deletes the stale copies that are safe to delete. args may name a host. The leader checks each copy again, because
@@ -61,12 +62,12 @@ func (a *app) printDiscarded(result discardedCopies) error {
 
 // planDiscards divides the stale copies into those that are safe to delete and the others. If args names a host, it considers only
 // that host's copies.
-func planDiscards(s *ft.Status, args []string) (discardedCopies, error) {
-	planned := discardedCopies{Deleted: []ft.StaleCopy{}, Kept: []ft.StaleCopy{}}
+func planDiscards(s *overview.Status, args []string) (discardedCopies, error) {
+	planned := discardedCopies{Deleted: []overview.StaleCopy{}, Kept: []overview.StaleCopy{}}
 	if len(args) > 0 {
 		host := ft.HostID(args[0])
 		planned.host = host
-		if !slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == host }) {
+		if !slices.ContainsFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Name == host }) {
 			return planned, exit.New(exit.Usage, fmt.Sprintf("there is no host %q", host), "ftctl hosts lists the hosts")
 		}
 	}

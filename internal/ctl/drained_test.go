@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -24,15 +25,15 @@ func database(pinned string) ft.Group {
 func TestMayItBeSwitchedOff(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		do   func(s *ft.Snapshot)  // changes host-1 in r1, host-2 in r2 and host-3 in r3; vm-1 is on host-1 and host-2
-		say  func(s *ft.Status)    // what else the leader reports
-		run  func(v *wire.RunView) // the last run
+		do   func(s *ft.Snapshot)     // changes host-1 in r1, host-2 in r2 and host-3 in r3; vm-1 is on host-1 and host-2
+		say  func(s *overview.Status) // what else the leader reports
+		run  func(v *wire.RunView)    // the last run
 		want string
 	}{
 		{name: "nothing is there", do: func(s *ft.Snapshot) { s.Pairs = nil }, want: "empty, and safe to power off"},
 		{
 			name: "most voters are there", do: func(s *ft.Snapshot) { s.Pairs = nil },
-			say:  func(s *ft.Status) { s.Failover = &ft.FailoverTerms{Voters: []ft.HostID{"host-2"}} },
+			say:  func(s *overview.Status) { s.Failover = &overview.FailoverTerms{Voters: []ft.HostID{"host-2"}} },
 			want: "empty, but 1 of 1 voters would be stopped, and too few others are up for a majority, so no failover would be possible",
 		},
 		{name: "it will leave", want: "1 secondary left; will move within a minute"},
@@ -42,25 +43,25 @@ func TestMayItBeSwitchedOff(t *testing.T) {
 		},
 		{name: "no other rack", do: func(s *ft.Snapshot) { s.Hosts = s.Hosts[:2] }, want: "1 secondary left; there is no open host outside rack r1"},
 		{name: "pinned", do: func(s *ft.Snapshot) { s.Pairs[0].Pinned = true }, want: "1 secondary left; the secondary is pinned"},
-		{name: "paused", say: func(s *ft.Status) { s.Controls.Pause = &ft.Pause{} }, want: "1 secondary left; will move when the pause is over (ftctl resume)"},
-		{name: "held", say: func(s *ft.Status) { s.Unsettled = "host-3 has not reported" }, want: "1 secondary left; no plan can be created now (host-3 has not reported)"},
+		{name: "paused", say: func(s *overview.Status) { s.Controls.Pause = &ft.Pause{} }, want: "1 secondary left; will move when the pause is over (ftctl resume)"},
+		{name: "held", say: func(s *overview.Status) { s.Unsettled = "host-3 has not reported" }, want: "1 secondary left; no plan can be created now (host-3 has not reported)"},
 		{
-			name: "cancelled", say: func(s *ft.Status) { s.Run = &ft.RunSummary{Plan: "p-1", Outcome: ft.RunCancelled} },
+			name: "cancelled", say: func(s *overview.Status) { s.Run = &ft.RunSummary{Plan: "p-1", Outcome: ft.RunCancelled} },
 			run:  func(v *wire.RunView) { v.Run.Outcome, v.Run.Cancel = ft.RunCancelled, &ft.Cancel{} },
 			want: "1 secondary left; plan p-1 was cancelled, so nothing moves until a plan is applied (ftctl rebalance)",
 		},
 		{
-			name: "another drain was aborted", say: func(s *ft.Status) { s.Run = &ft.RunSummary{Plan: "p-1", Outcome: ft.RunCancelled} },
+			name: "another drain was aborted", say: func(s *overview.Status) { s.Run = &ft.RunSummary{Plan: "p-1", Outcome: ft.RunCancelled} },
 			run:  func(v *wire.RunView) { v.Run.Outcome, v.Run.Cancel = ft.RunCancelled, &ft.Cancel{Undrain: "host-1"} },
 			want: "1 secondary left; will move within a minute",
 		},
 		{
-			name: "on its way", say: func(s *ft.Status) { s.Run = &ft.RunSummary{Plan: "p-1"} },
+			name: "on its way", say: func(s *overview.Status) { s.Run = &ft.RunSummary{Plan: "p-1"} },
 			run:  func(v *wire.RunView) { v.Run.Moves = []ft.MoveRun{{Phase: ft.MoveIntent}} },
 			want: "1 secondary left; moving now (plan p-1)",
 		},
 		{
-			name: "the move has failed", say: func(s *ft.Status) { s.Run = &ft.RunSummary{Plan: "p-1", Outcome: ft.RunPartly} },
+			name: "the move has failed", say: func(s *overview.Status) { s.Run = &ft.RunSummary{Plan: "p-1", Outcome: ft.RunPartly} },
 			run: func(v *wire.RunView) {
 				v.Run.Outcome, v.Run.Moves = ft.RunPartly, []ft.MoveRun{{Phase: ft.MoveFailed, Detail: "another CPU model"}}
 			},
@@ -81,15 +82,15 @@ func TestMayItBeSwitchedOff(t *testing.T) {
 		},
 		{
 			name: "a member of a group", do: func(s *ft.Snapshot) { s.Pairs, s.Groups = nil, []ft.Group{database("")} },
-			say:  func(s *ft.Status) { s.Hosts[1].Others = new(2) },
+			say:  func(s *overview.Status) { s.Hosts[1].Others = new(2) },
 			want: "1 member of a group left; will move within a minute; 1 unprotected guest runs here: ftctl drain host-2 --primaries, or move them manually",
 		},
 		{
 			name: "a pinned one", do: func(s *ft.Snapshot) { s.Pairs, s.Groups = nil, []ft.Group{database("pg-2")} },
-			say:  func(s *ft.Status) { s.Hosts[1].Others = new(1) },
+			say:  func(s *overview.Status) { s.Hosts[1].Others = new(1) },
 			want: "1 member of a group left; it is pinned",
 		},
-		{name: "another guest", do: func(s *ft.Snapshot) { s.Pairs = nil }, say: func(s *ft.Status) { s.Hosts[1].Others = new(1) }, want: "1 unprotected guest runs here: ftctl drain host-2 --primaries, or move them manually"},
+		{name: "another guest", do: func(s *ft.Snapshot) { s.Pairs = nil }, say: func(s *overview.Status) { s.Hosts[1].Others = new(1) }, want: "1 unprotected guest runs here: ftctl drain host-2 --primaries, or move them manually"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := numbered(3, 3, 2)

@@ -5,6 +5,8 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
+	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/leader/status"
 	"ftagent/internal/monitor/summary"
 )
@@ -13,28 +15,28 @@ import (
 // Commands that run with --from-dump derive a status from it. A snapshot lacks some facts, such as the unprotected guests, so
 // the dump also carries the leader's list of guests. A snapshot that was written by hand may have no such list.
 
-// withGuests returns the snapshot for a dump, with the leader's list of guests.
-func withGuests(s ft.Snapshot, live ft.Status) ft.Snapshot {
+// withGuests returns the dump of a snapshot, with the leader's list of guests.
+func withGuests(s ft.Snapshot, live overview.Status) snapshot.Dump {
+	dump := snapshot.Dump{Snapshot: s, Unheard: live.GuestCount.Unheard}
 	for _, g := range live.Guests {
 		// These values fluctuate while the cluster's state stays the same, and the same state must give the same dump.
 		g.LagS = 0
 		g.Sync = nil
 		g.Archived = nil
 		g.DataGiB = 0
-		s.Guests = append(s.Guests, g)
+		dump.Guests = append(dump.Guests, g)
 	}
-	s.Unheard = live.GuestCount.Unheard
-	return s
+	return dump
 }
 
-// statusOfSnapshot derives a status from a snapshot alone, without asking a leader.
-func statusOfSnapshot(s ft.Snapshot) ft.Status {
-	st := fdmatrix.Status(s)
-	summary.AddCapacity(&st, s)
+// statusOfDump derives a status from a dump alone, without asking a leader.
+func statusOfDump(dump snapshot.Dump) overview.Status {
+	st := fdmatrix.Status(dump.Snapshot)
+	summary.AddCapacity(&st, dump.Snapshot)
 	st.WorstLoss = st.WorstOutage()
 	status.PublishFromPairs(&st)
-	if len(s.Guests)+len(s.Unheard) > 0 {
-		summary.Fill(&st, slices.Clone(s.Guests), s.Unheard)
+	if len(dump.Guests)+len(dump.Unheard) > 0 {
+		summary.Fill(&st, slices.Clone(dump.Guests), dump.Unheard)
 	}
 	return st
 }

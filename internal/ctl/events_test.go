@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/status"
 )
@@ -79,63 +80,66 @@ func TestEventsThatAreRefused(t *testing.T) {
 }
 
 func TestVerdicts(t *testing.T) {
-	fine := func() ft.Status {
+	fine := func() overview.Status {
 		s := cluster(4, 2)
 		s.Summary, s.Pairs[0].Status, s.Pairs[0].Reason = ft.Compliance{Pairs: 4, Compliant: 4}, ft.PairCompliant, ""
 		return s
 	}
-	set := func(s *ft.Status, n int, to ft.PairCompliance) {
+	set := func(s *overview.Status, n int, to ft.PairCompliance) {
 		for i := range n {
 			s.Pairs[i].Status = to
 		}
 	}
-	guest := func(state ft.Service) func(*ft.Status) {
-		return func(s *ft.Status) {
+	guest := func(state overview.Service) func(*overview.Status) {
+		return func(s *overview.Status) {
 			set(s, 1, ft.PairUnprotected)
 			status.PublishFromPairs(s)
 			s.Guests[0].State, s.Guests[0].Name = state, "web"
 			s.Pairs[0].Stopped = state
 		}
 	}
-	bare := func(warn bool) func(*ft.Status) {
-		return func(s *ft.Status) { status.PublishFromPairs(s); s.GuestCount.Unprotected, s.GuestCount.Warn = 2, warn }
+	bare := func(warn bool) func(*overview.Status) {
+		return func(s *overview.Status) {
+			status.PublishFromPairs(s)
+			s.GuestCount.Unprotected, s.GuestCount.Warn = 2, warn
+		}
 	}
 	strict := thresholds{critical: -1, maxAgeS: 60}
 	for _, tt := range []struct {
 		name   string
-		change func(*ft.Status)
+		change func(*overview.Status)
 		limits thresholds
 		want   verdict
 		text   string
 	}{
-		{"all is well", func(*ft.Status) {}, strict, checkOK, "placement 4 of 4 compliant"},
-		{"non-compliant", func(s *ft.Status) { set(s, 1, ft.PairNonCompliant) }, strict, checkWarning, "1 of 4 guests non-compliant"},
-		{"fewer than the threshold", func(s *ft.Status) { set(s, 2, ft.PairNonCompliant) }, thresholds{warning: 2, critical: -1, maxAgeS: 60}, checkOK, "placement 4 of 4 compliant"},
-		{"more than is critical", func(s *ft.Status) { set(s, 3, ft.PairNonCompliant) }, thresholds{warning: 9, critical: 2, maxAgeS: 60}, checkCritical, "3 of 4 guests non-compliant"},
-		{"unprotected", func(s *ft.Status) { set(s, 1, ft.PairUnprotected) }, strict, checkCritical, "1 guest without a replica"},
-		{"unprotected on purpose", func(s *ft.Status) { set(s, 1, ft.PairUnprotected) }, thresholds{critical: -1, unprotected: 1, maxAgeS: 60}, checkOK, "placement 4 of 4 compliant"},
-		{"conflict", func(s *ft.Status) { s.Summary.Unknown, s.Pairs[1].Status = 1, ft.PairConflict }, strict, checkCritical, "1 guest in conflict"},
-		{"unknown", func(s *ft.Status) { set(s, 2, ft.PairUnknown) }, strict, checkWarning, "2 guests unknown"},
-		{"a dead host", func(s *ft.Status) { s.Pairs[1].Reason = "h2, which hosts its secondary, is dead" }, strict, checkWarning, "1 guest relying on a host that is not alive"},
-		{"a dead host without guests", func(s *ft.Status) {
+		{"all is well", func(*overview.Status) {}, strict, checkOK, "placement 4 of 4 compliant"},
+		{"non-compliant", func(s *overview.Status) { set(s, 1, ft.PairNonCompliant) }, strict, checkWarning, "1 of 4 guests non-compliant"},
+		{"fewer than the threshold", func(s *overview.Status) { set(s, 2, ft.PairNonCompliant) }, thresholds{warning: 2, critical: -1, maxAgeS: 60}, checkOK, "placement 4 of 4 compliant"},
+		{"more than is critical", func(s *overview.Status) { set(s, 3, ft.PairNonCompliant) }, thresholds{warning: 9, critical: 2, maxAgeS: 60}, checkCritical, "3 of 4 guests non-compliant"},
+		{"unprotected", func(s *overview.Status) { set(s, 1, ft.PairUnprotected) }, strict, checkCritical, "1 guest without a replica"},
+		{"unprotected on purpose", func(s *overview.Status) { set(s, 1, ft.PairUnprotected) }, thresholds{critical: -1, unprotected: 1, maxAgeS: 60}, checkOK, "placement 4 of 4 compliant"},
+		{"conflict", func(s *overview.Status) { s.Summary.Unknown, s.Pairs[1].Status = 1, ft.PairConflict }, strict, checkCritical, "1 guest in conflict"},
+		{"unknown", func(s *overview.Status) { set(s, 2, ft.PairUnknown) }, strict, checkWarning, "2 guests unknown"},
+		{"a dead host", func(s *overview.Status) { s.Pairs[1].Reason = "h2, which hosts its secondary, is dead" }, strict, checkWarning, "1 guest relying on a host that is not alive"},
+		{"a dead host without guests", func(s *overview.Status) {
 			s.Losses.DeadHosts = 1
-			s.Hosts = append(s.Hosts, ft.HostStatus{Host: ft.Host{Name: "spare", State: ft.StateDead}})
+			s.Hosts = append(s.Hosts, overview.HostStatus{Host: ft.Host{Name: "spare", State: ft.StateDead}})
 		}, strict, checkWarning, "1 dead host"},
 		{
-			"a pair that nothing could take over", func(s *ft.Status) { s.Pairs[1].Protection = &ft.PairProtection{State: ft.ProtectionDegraded} },
+			"a pair that nothing could take over", func(s *overview.Status) { s.Pairs[1].Protection = &ft.PairProtection{State: ft.ProtectionDegraded} },
 			strict, checkWarning, "1 guest not protected now",
 		},
-		{"a secondary on its way", func(s *ft.Status) { s.Pairs[1].Protection = &ft.PairProtection{State: ft.ProtectionMoving} }, strict, checkOK, "placement 4 of 4 compliant"},
-		{"a guest that is down", guest(ft.ServiceDown), thresholds{critical: -1, unprotected: 9, maxAgeS: 60}, checkCritical, "1 protected guest is down (web)"},
-		{"a guest that is shut off", guest(ft.ServiceOff), strict, checkOK, "placement 4 of 4 compliant, 1 protected guest off"},
+		{"a secondary on its way", func(s *overview.Status) { s.Pairs[1].Protection = &ft.PairProtection{State: ft.ProtectionMoving} }, strict, checkOK, "placement 4 of 4 compliant"},
+		{"a guest that is down", guest(overview.ServiceDown), thresholds{critical: -1, unprotected: 9, maxAgeS: 60}, checkCritical, "1 protected guest is down (web)"},
+		{"a guest that is shut off", guest(overview.ServiceOff), strict, checkOK, "placement 4 of 4 compliant, 1 protected guest off"},
 		{"guests without protection", bare(false), strict, checkOK, "placement 4 of 4 compliant, 2 guests without protection"},
 		{"the same as a warning", bare(true), strict, checkWarning, "placement 4 of 4 compliant, 2 guests without protection"},
-		{"critical alarm", func(s *ft.Status) { s.Alarms = []ft.Alarm{{Code: ft.AlarmRelay}} }, strict, checkCritical, "1 alarm"},
-		{"no leader", func(s *ft.Status) { s.Leader = nil }, strict, checkCritical, "no leader, placement 4 of 4 compliant"},
-		{"alarm", func(s *ft.Status) { s.Alarms = make([]ft.Alarm, 1) }, strict, checkWarning, "1 alarm"},
-		{"not settled", func(s *ft.Status) { s.Unsettled = "hosts joined" }, strict, checkOK, "placement 4 of 4 compliant, not settled: hosts joined"},
-		{"old", func(s *ft.Status) { s.ViewAgeS = 75 }, strict, checkWarning, "the view is 1m15s old"},
-		{"the worst counts", func(s *ft.Status) { set(s, 2, ft.PairUnprotected); s.ViewAgeS = 75 }, strict, checkCritical, "2 guests without a replica, the view is 1m15s old"},
+		{"critical alarm", func(s *overview.Status) { s.Alarms = []ft.Alarm{{Code: ft.AlarmRelay}} }, strict, checkCritical, "1 alarm"},
+		{"no leader", func(s *overview.Status) { s.Leader = nil }, strict, checkCritical, "no leader, placement 4 of 4 compliant"},
+		{"alarm", func(s *overview.Status) { s.Alarms = make([]ft.Alarm, 1) }, strict, checkWarning, "1 alarm"},
+		{"not settled", func(s *overview.Status) { s.Unsettled = "hosts joined" }, strict, checkOK, "placement 4 of 4 compliant, not settled: hosts joined"},
+		{"old", func(s *overview.Status) { s.ViewAgeS = 75 }, strict, checkWarning, "the view is 1m15s old"},
+		{"the worst counts", func(s *overview.Status) { set(s, 2, ft.PairUnprotected); s.ViewAgeS = 75 }, strict, checkCritical, "2 guests without a replica, the view is 1m15s old"},
 	} {
 		s := fine()
 		tt.change(&s)

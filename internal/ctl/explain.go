@@ -8,7 +8,9 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/planner"
@@ -49,7 +51,11 @@ func (a *app) explainCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		pair, err := operation.LookupPair(statusOfSnapshot(s), args[0])
+		dump := snapshot.Dump{Snapshot: s}
+		if a.dump != nil { // The file may also list the guests that are in no pair.
+			dump = *a.dump
+		}
+		pair, err := operation.LookupPair(statusOfDump(dump), args[0])
 		if err != nil {
 			return err
 		}
@@ -63,10 +69,10 @@ func (a *app) explainCommand() *cobra.Command {
 
 // showExplanation prints the planner's explanation. It adds two facts that the planner's snapshot does not contain: whether the
 // cluster is paused, and whether the guest was deliberately shut off.
-func (a *app) showExplanation(ctx context.Context, p *ui.Page, e *planner.Explanation, pair *ft.PairStatus) {
+func (a *app) showExplanation(ctx context.Context, p *ui.Page, e *planner.Explanation, pair *overview.PairStatus) {
 	if a.dumpFile == "" {
 		s, _ := a.status(ctx) // The explanation is still valid without the status.
-		if current := operation.PairOf(s, pair.Name); current != nil && current.Stopped == ft.ServiceOff && e.Primary == nil {
+		if current := operation.PairOf(s, pair.Name); current != nil && current.Stopped == overview.ServiceOff && e.Primary == nil {
 			p.Linef("%s is shut off, so no plan will move its %s until the guest is started", current.Called(), phrase.Secondary(current.Mechanism))
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/failback"
@@ -106,7 +107,7 @@ func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool)
 }
 
 // failbackRequest converts the arguments of "ftctl failback" to a request.
-func failbackRequest(s ft.Status, args []string, all bool) (wire.FailbackRequest, error) {
+func failbackRequest(s overview.Status, args []string, all bool) (wire.FailbackRequest, error) {
 	request := wire.FailbackRequest{All: all}
 	if all {
 		if len(args) > 0 {

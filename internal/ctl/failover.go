@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -98,7 +99,7 @@ func (a *app) failoverCommand() *cobra.Command {
 		// A deleted guest has no pair in the status, but can be started from a replica that was kept.
 		if ft.CauseOf(err) == ft.CauseNoPair {
 			if g := deletedNamed(&r.Status, args[0]); g != nil {
-				p, err = ft.PairStatus{Name: g.Pair, Mechanism: ft.MechanismMirror, Defined: args[0]}, nil
+				p, err = overview.PairStatus{Name: g.Pair, Mechanism: ft.MechanismMirror, Defined: args[0]}, nil
 			}
 		}
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation/move"
 )
@@ -48,16 +49,16 @@ func TestAFailoverSaysWhatItChanges(t *testing.T) {
 // it is not switched.
 func TestAnUnreadyReplicaIsShown(t *testing.T) {
 	const why = "no client would reach the guest on host-b, which has no link on br0"
-	web := ft.PairStatus{
-		Name: "web", Mechanism: ft.MechanismMirror, Status: ft.PairCompliant, Primary: &ft.InstanceStatus{}, Secondaries: []ft.InstanceStatus{{}},
+	web := overview.PairStatus{
+		Name: "web", Mechanism: ft.MechanismMirror, Status: ft.PairCompliant, Primary: &overview.InstanceStatus{}, Secondaries: []overview.InstanceStatus{{}},
 		Protection: &ft.PairProtection{State: ft.ProtectionDegraded, Reason: why, Unready: why},
 	}
-	s := ft.Status{Pairs: []ft.PairStatus{web}}
+	s := overview.Status{Pairs: []overview.PairStatus{web}}
 	if err := move.MaySwitch(web); err == nil || !strings.Contains(err.Error(), why) {
 		t.Errorf("switch: %v", err)
 	}
 	for range 50 { // so that the status lists only the pairs that need attention
-		s.Pairs = append(s.Pairs, ft.PairStatus{Name: "db", Status: ft.PairCompliant})
+		s.Pairs = append(s.Pairs, overview.PairStatus{Name: "db", Status: ft.PairCompliant})
 	}
 	if got := ftctl(t.Context(), &fake{Reported: s}, "status").stdout; !strings.Contains(got, "DEGRADED 1") || !strings.Contains(got, why) {
 		t.Errorf("the status of a large cluster:\n%s", got)
@@ -68,8 +69,8 @@ func TestAFailoverWarnsOfAGuestThatStandsInAtTheArchive(t *testing.T) {
 	for _, args := range []string{"Windows-10", "--all"} {
 		f := withWindows()
 		f.FailoverViews = []wire.FailoverView{{Pair: "Windows-10", Mode: "confirm", To: "host-b", Protection: &ft.PairProtection{}}}
-		f.Reported.Hosts[0].State, f.Reported.Pairs[0].Lost = ft.StateDead, ft.LostPrimary
-		f.Reported.Guests = []ft.GuestStatus{{Name: "Windows 10", UUID: "u-1", Pair: "Windows-10"}}
+		f.Reported.Hosts[0].State, f.Reported.Pairs[0].Lost = ft.StateDead, overview.LostPrimary
+		f.Reported.Guests = []overview.GuestStatus{{Name: "Windows 10", UUID: "u-1", Pair: "Windows-10"}}
 		f.Reported.Archives = []ft.Archive{{Name: "far"}}
 		f.Reported.Archives[0].RecoveryInstances = []ft.RecoveryInstance{{Of: "u-1", Running: true, Connected: true}}
 		if got := ftctl(t.Context(), f, "failover", args, "--dry-run"); !strings.Contains(got.stderr, "has newer data on the archive far") {

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -82,7 +83,7 @@ func running(follow func(context.Context, func(wire.RunView) error) error) *fake
 
 func TestRebalanceTellsTheStory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{Proposal: twoMoves, Reported: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
+		f := &fake{Proposal: twoMoves, Reported: overview.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
 		f.Stream = streams(
 			[]wire.RunView{at(ft.RunRunning, moving, waiting, 0), at(ft.RunRunning, moving, waiting, 3), at(ft.RunRunning, moving, waiting, 42)},
 			// The leader has changed: the new one begins with the present state.
@@ -110,7 +111,7 @@ move 2 vm-2s host-c -> host-b: done
 // If a plan leaves something undone, the leader continues with another plan, which is watched too.
 func TestFollowUpIsWatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{Proposal: twoMoves, Reported: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
+		f := &fake{Proposal: twoMoves, Reported: overview.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
 		first, second := at(ft.RunPartly, done, ft.MoveFailed, 0), at(ft.RunDone, done, done, 0)
 		second.Run.Plan.ID, second.Run.Follows = "p-2", first.Run.Name()
 		second.Run.Started = time.Now()
@@ -145,7 +146,7 @@ func TestWhatTheLeaderStillDoesIsTold(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := &fake{Proposal: twoMoves, Reported: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
+				f := &fake{Proposal: twoMoves, Reported: overview.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
 				first, second := at(ft.RunPartly, done, ft.MoveFailed, 0), at(ft.RunDone, done, done, 0)
 				second.Run.Plan.ID, second.Run.Follows = "p-2", first.Run.Name()
 				f.Stream, f.Current = streams([]wire.RunView{first}, []wire.RunView{second}), first
@@ -177,7 +178,7 @@ func TestFailedMoveFailsTheCommand(t *testing.T) {
 }
 
 func failedMove(t *testing.T) {
-	f := &fake{Proposal: twoMoves, Reported: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 1, NonCompliant: 1}}}
+	f := &fake{Proposal: twoMoves, Reported: overview.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 1, NonCompliant: 1}}}
 	f.Stream = streams([]wire.RunView{at(ft.RunPartly, done, ft.MoveFailed, 0)})
 	got := ftctl(t.Context(), f, "rebalance", "--yes")
 	want := "move 2 vm-2s host-c -> host-b: failed (no-room); memory 2 GiB short\n1 move done, 1 failed; 1 of 2 guests compliant\n"
@@ -289,7 +290,7 @@ func TestNoTerminalNoMove(t *testing.T) {
 }
 
 func TestRebalanceJSONIsTheRunAlone(t *testing.T) {
-	f := &fake{Proposal: twoMoves, Reported: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
+	f := &fake{Proposal: twoMoves, Reported: overview.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
 	f.Stream = streams([]wire.RunView{at(ft.RunDone, done, done, 0)})
 	got := ftctl(t.Context(), f, "rebalance", "--yes", "-o", "json")
 	want, err := ui.EncodeJSON(struct {

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 func (a *app) groupCommand() *cobra.Command {
@@ -111,8 +112,8 @@ func groupNames(ctx context.Context, c Cluster) (all []string, err error) {
 
 // groupsAnswer is `ftctl group list -o json`.
 type groupsAnswer struct {
-	Version int              `json:"version"`
-	Groups  []ft.GroupStatus `json:"groups"` // the groups, sorted by name
+	Version int                    `json:"version"`
+	Groups  []overview.GroupStatus `json:"groups"` // the groups, sorted by name
 }
 
 func (a *app) groupListCommand() *cobra.Command {
@@ -132,7 +133,7 @@ func (a *app) groupListCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.Print(groupsAnswer{1, append([]ft.GroupStatus{}, s.Groups...)}, func(p *ui.Page) { p.Groups(s.Groups) })
+		return a.Print(groupsAnswer{1, append([]overview.GroupStatus{}, s.Groups...)}, func(p *ui.Page) { p.Groups(s.Groups) })
 	})
 }
 

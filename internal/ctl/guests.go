@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -20,10 +21,10 @@ import (
 
 // guestsAnswer is `ftctl guests -o json`.
 type guestsAnswer struct {
-	Version int               `json:"version"`
-	Count   ft.GuestCount     `json:"guest_count"`       // the number of all guests by state and protection
-	Guests  []ft.GuestStatus  `json:"guests"`            // the requested guests, the worst first
-	Deleted []ft.DeletedGuest `json:"deleted,omitempty"` // the deleted guests whose replicas are still kept
+	Version int                    `json:"version"`
+	Count   overview.GuestCount    `json:"guest_count"`       // the number of all guests by state and protection
+	Guests  []overview.GuestStatus `json:"guests"`            // the requested guests, the worst first
+	Deleted []ft.DeletedGuest      `json:"deleted,omitempty"` // the deleted guests whose replicas are still kept
 }
 
 const guestsLong = `Lists every guest of the cluster, with the most serious problems first, and shows which guests would
@@ -78,7 +79,7 @@ func (a *app) guestsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		hasProblem := unlisted > 0 || slices.ContainsFunc(chosen, func(g ft.GuestStatus) bool { return summary.Troubled(&g, s.GuestCount.Warn) })
+		hasProblem := unlisted > 0 || slices.ContainsFunc(chosen, func(g overview.GuestStatus) bool { return summary.Troubled(&g, s.GuestCount.Warn) })
 		return a.printAnswer(guestsAnswer{s.Version, *s.GuestCount, chosen, s.Deleted}, hasProblem, func(p *ui.Page) { p.Guests(&s, chosen) })
 	})
 }
@@ -86,7 +87,7 @@ func (a *app) guestsCommand() *cobra.Command {
 // chooseGuests returns the guests that match one of the filters, and are on the host or in the fault domain that place names.
 // place has at most one element. An empty list does not restrict the selection. unlisted counts further matching guests, on
 // hosts whose list of guests the leader has not received.
-func chooseGuests(s ft.Status, place, filters []string) (chosen []ft.GuestStatus, unlisted int, err error) {
+func chooseGuests(s overview.Status, place, filters []string) (chosen []overview.GuestStatus, unlisted int, err error) {
 	isSelected := map[ft.HostID]bool{}
 	if len(place) > 0 {
 		in, err := hostsIn(s, place[0])
@@ -99,24 +100,24 @@ func chooseGuests(s ft.Status, place, filters []string) (chosen []ft.GuestStatus
 			isSelected[h.Name] = true
 		}
 	}
-	isUnwanted := func(g ft.GuestStatus) bool {
+	isUnwanted := func(g overview.GuestStatus) bool {
 		wanted := len(filters) == 0 || slices.ContainsFunc(filters, func(word string) bool { return summary.Matches(&g, word) })
 		return !wanted || len(place) > 0 && !isSelected[g.Host]
 	}
 	for _, u := range s.GuestCount.Unheard {
-		if !isUnwanted(ft.GuestStatus{Host: u.Host, State: u.State}) {
+		if !isUnwanted(overview.GuestStatus{Host: u.Host, State: u.State}) {
 			unlisted += u.Guests
 		}
 	}
-	return slices.DeleteFunc(append([]ft.GuestStatus{}, s.Guests...), isUnwanted), unlisted, nil
+	return slices.DeleteFunc(append([]overview.GuestStatus{}, s.Guests...), isUnwanted), unlisted, nil
 }
 
 // guestAnswer is `ftctl status GUEST -o json`.
 type guestAnswer struct {
-	Version int            `json:"version"`
-	Guest   ft.GuestStatus `json:"guest"`          // the guest
-	Pair    *ft.PairStatus `json:"pair,omitempty"` // the guest's pair. Left out if it has none.
-	Alarms  []ft.Alarm     `json:"alarms"`         // the alarms about the guest's pair
+	Version int                  `json:"version"`
+	Guest   overview.GuestStatus `json:"guest"`          // the guest
+	Pair    *overview.PairStatus `json:"pair,omitempty"` // the guest's pair. Left out if it has none.
+	Alarms  []ft.Alarm           `json:"alarms"`         // the alarms about the guest's pair
 	// The virsh commands that work differently for this guest.
 	Differs []summary.Difference `json:"differs,omitempty"`
 	// The guest's processors, memory, disks and addresses. Left out if its host has not reported them.
@@ -124,7 +125,7 @@ type guestAnswer struct {
 }
 
 // guestStatus implements "ftctl status GUEST".
-func (a *app) guestStatus(ctx context.Context, s *ft.Status, name string) error {
+func (a *app) guestStatus(ctx context.Context, s *overview.Status, name string) error {
 	if isPlace(s, name) {
 		return notAGuest(name, summary.Command("ftctl guests", name, "")+" lists the guests there, and ftctl hosts shows the hosts")
 	}
@@ -146,7 +147,7 @@ const hardwareTimeout = 3 * time.Second
 
 // hardwareOf asks a guest's host for the guest's processors, memory, disks and addresses. It returns nil if the host does not
 // answer.
-func (a *app) hardwareOf(ctx context.Context, g *ft.GuestStatus) *wire.GuestHardware {
+func (a *app) hardwareOf(ctx context.Context, g *overview.GuestStatus) *wire.GuestHardware {
 	cl := a.optionalCluster()
 	if cl == nil || g.UUID == "" {
 		return nil
@@ -161,7 +162,7 @@ func (a *app) hardwareOf(ctx context.Context, g *ft.GuestStatus) *wire.GuestHard
 }
 
 // guestNamed returns the guest with the given name. It returns a usage error if there is no such guest, or more than one.
-func guestNamed(s *ft.Status, name string) (*ft.GuestStatus, error) {
+func guestNamed(s *overview.Status, name string) (*overview.GuestStatus, error) {
 	switch found := summary.Find(s, name); len(found) {
 	case 0:
 		if g := deletedNamed(s, name); g != nil {

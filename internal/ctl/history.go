@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -54,7 +55,7 @@ only that guest and its events. To see each outage, or the guests without protec
 }
 
 // formerPair returns the name of the pair that a guest without protection, or a deleted one, has had.
-func formerPair(h *wire.History, s *ft.Status, guest string) string {
+func formerPair(h *wire.History, s *overview.Status, guest string) string {
 	for _, g := range summary.Find(s, guest) {
 		if pair := h.PairOf(g); pair != "" {
 			return pair

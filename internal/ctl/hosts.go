@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/planner"
 )
 
@@ -18,8 +19,8 @@ type hostsAnswer struct {
 	Version int      `json:"version"`
 	Level   ft.Level `json:"level"` // level of the hosts' fault domains (policy.separation)
 	// The requested hosts; all hosts if no HOST or LEVEL=NAME is given.
-	Hosts    []ft.HostStatus `json:"hosts"`
-	Controls *ft.Controls    `json:"switches,omitempty"` // the hosts and fault domains that are cordoned or drained, as in the status
+	Hosts    []overview.HostStatus `json:"hosts"`
+	Controls *ft.Controls          `json:"switches,omitempty"` // the hosts and fault domains that are cordoned or drained, as in the status
 }
 
 func (a *app) hostsCommand() *cobra.Command {
@@ -64,13 +65,13 @@ service discovery (file_sd_configs).`,
 }
 
 // hostsIn returns the hosts that HOST or LEVEL=NAME selects.
-func hostsIn(s ft.Status, place string) ([]ft.HostStatus, error) {
+func hostsIn(s overview.Status, place string) ([]overview.HostStatus, error) {
 	all := ft.Snapshot{}
 	for _, h := range s.Hosts {
 		all.Hosts = append(all.Hosts, h.Host)
 	}
 	in, err := planner.Select(all, place)
-	out := make([]ft.HostStatus, len(in))
+	out := make([]overview.HostStatus, len(in))
 	for i, h := range in {
 		out[i] = s.Hosts[h]
 	}
@@ -84,7 +85,7 @@ type targetGroup struct {
 }
 
 // printDiscovery prints the hosts as Prometheus targets, labelled with their names.
-func (a *app) printDiscovery(ctx context.Context, hosts []ft.HostStatus) error {
+func (a *app) printDiscovery(ctx context.Context, hosts []overview.HostStatus) error {
 	if a.dumpFile != "" {
 		return usage(a.command, "-o %s: a dump does not contain the agents' metrics addresses", ui.DiscoveryName)
 	}

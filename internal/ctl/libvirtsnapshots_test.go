@@ -9,13 +9,14 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
 // withPoints returns a cluster in which web runs on host-a, and has its replica on host-b. It has a snapshot and a checkpoint on each.
 func withPoints() *fake {
-	half := func(h ft.HostID) *ft.InstanceStatus {
-		return &ft.InstanceStatus{Instance: ft.Instance{Host: h, Domain: "web"}}
+	half := func(h ft.HostID) *overview.InstanceStatus {
+		return &overview.InstanceStatus{Instance: ft.Instance{Host: h, Domain: "web"}}
 	}
 	protection := &ft.PairProtection{
 		State:              ft.ProtectionProtected,
@@ -26,7 +27,7 @@ func withPoints() *fake {
 	done := standing(ft.FailoverDone, "")
 	done.Protection, done.To, done.Mode = protection, "host-b", "confirm"
 	f := &fake{FailoverViews: []wire.FailoverView{done}}
-	f.Reported.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}, Protection: protection, Lost: ft.LostPrimary}}
+	f.Reported.Pairs = []overview.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []overview.InstanceStatus{*half("host-b")}, Protection: protection, Lost: overview.LostPrimary}}
 	f.Layout = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}
 	for _, h := range []ft.HostID{"host-a", "host-b"} {
 		f.Layout.Hosts = append(f.Layout.Hosts, ft.Host{Name: h, Labels: ft.Labels{Rack: string(h)}})

@@ -17,6 +17,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -179,7 +180,7 @@ func (m *maintenance) run(ctx context.Context, c *cobra.Command, args []string) 
 }
 
 // showForecast prints how the next round affects the protected guests. bandwidthMiB is the limit for resyncs, or 0.
-func (m *maintenance) showForecast(ctx context.Context, s *ft.Status, next *ft.Maintenance, preview maintain.Preview, bandwidthMiB int64) {
+func (m *maintenance) showForecast(ctx context.Context, s *overview.Status, next *ft.Maintenance, preview maintain.Preview, bandwidthMiB int64) {
 	ifStuck := "The round stops before the maintenance of such a guest's host."
 	if m.restartGuests {
 		ifStuck = "Such a guest stays on its host during the maintenance, because of --restart-guests."
@@ -213,7 +214,7 @@ func (m *maintenance) loadRound(ctx context.Context) (*attend.Round, error) {
 
 // hosts returns the hosts to maintain. With --all, it skips unhealthy hosts and describes their problems in skipped. It refuses
 // to maintain the machine on which ftctl runs.
-func (m *maintenance) hosts(snapshot ft.Snapshot, s *ft.Status, args []string) (hosts []ft.HostID, skipped []string, err error) {
+func (m *maintenance) hosts(snapshot ft.Snapshot, s *overview.Status, args []string) (hosts []ft.HostID, skipped []string, err error) {
 	if !m.all {
 		if hosts, err = operation.SelectHosts(snapshot, "", args...); err != nil {
 			return nil, nil, err

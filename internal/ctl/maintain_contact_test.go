@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -29,9 +30,9 @@ func (a through) gone() error {
 	return nil
 }
 
-func (a through) Status(ctx context.Context) (ft.Status, error) {
+func (a through) Status(ctx context.Context) (overview.Status, error) {
 	if err := a.gone(); err != nil {
-		return ft.Status{}, err
+		return overview.Status{}, err
 	}
 	return a.fleet.Status(ctx)
 }

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -25,12 +26,12 @@ type fleet struct {
 
 func newFleet(layout ft.Snapshot) *fleet {
 	f := &fleet{fake: &fake{Layout: layout}}
-	f.OnStatus = func(s *ft.Status) {
+	f.OnStatus = func(s *overview.Status) {
 		for i := range s.Pairs {
 			s.Pairs[i].Protection = &ft.PairProtection{State: f.copies}
 		}
 		if len(f.VoterHosts) > 0 {
-			s.Failover = &ft.FailoverTerms{Voters: f.VoterHosts}
+			s.Failover = &overview.FailoverTerms{Voters: f.VoterHosts}
 		}
 		for i := range s.Hosts {
 			s.Hosts[i].Others = new(0)

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/client"
@@ -37,7 +38,7 @@ var errStillRuns = errors.New("it is still running")
 type mirroring struct {
 	app     *app
 	cluster Cluster
-	pair    ft.PairStatus
+	pair    overview.PairStatus
 }
 
 // suspend suspends the mirroring for the duration d from now. A duration of 0 ends the suspension. If the request fails but may have

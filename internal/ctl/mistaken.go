@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -14,7 +15,7 @@ import (
 // they probably meant.
 
 // isPlace reports whether name is the name of a host or a fault domain, and not of a guest.
-func isPlace(s *ft.Status, name string) bool {
+func isPlace(s *overview.Status, name string) bool {
 	if name == "" || len(summary.Find(s, name)) > 0 {
 		return false
 	}
@@ -33,7 +34,7 @@ func notAGuest(place, hint string) error {
 
 // checkDestination returns a usage error if a list of guests ends with a host or a fault domain, as the arguments of "virsh
 // migrate" do. The hint suggests --to.
-func checkDestination(s *ft.Status, command string, names []string) error {
+func checkDestination(s *overview.Status, command string, names []string) error {
 	guests := names[:len(names)-1]
 	last := names[len(names)-1]
 	if len(guests) == 0 || !isPlace(s, last) {
@@ -46,7 +47,7 @@ func checkDestination(s *ft.Status, command string, names []string) error {
 }
 
 // refuseGuestsInDrill returns a usage error if one of the arguments of "ftctl drill" names a guest instead of a fault domain.
-func refuseGuestsInDrill(s *ft.Status, names []string) error {
+func refuseGuestsInDrill(s *overview.Status, names []string) error {
 	for _, name := range names {
 		found := summary.Find(s, name)
 		if _, err := hostsIn(*s, name); err == nil || len(found) == 0 {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Some responses, such as plans, identify a guest only by the name of its pair, which is the cluster's record of the guest and
@@ -30,7 +31,7 @@ func (a *app) displayName(pair string) string {
 }
 
 // cacheNames stores the display names of the pairs in s, for use by displayName.
-func (a *app) cacheNames(s *ft.Status) {
+func (a *app) cacheNames(s *overview.Status) {
 	a.displayNames = make(map[string]string, len(s.Pairs))
 	for i := range s.Pairs {
 		a.displayNames[s.Pairs[i].Name] = s.Pairs[i].Called()
@@ -39,7 +40,7 @@ func (a *app) cacheNames(s *ft.Status) {
 
 // firstStatus requests the status on its first call, and returns the same status afterwards. The status is empty if the cluster
 // does not respond.
-func (a *app) firstStatus() *ft.Status {
+func (a *app) firstStatus() *overview.Status {
 	if a.cachedStatus == nil {
 		s, _ := a.status(a.command.Context())
 		a.cachedStatus = &s

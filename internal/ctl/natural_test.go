@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -64,7 +65,7 @@ func TestTextIsInNaturalOrder(t *testing.T) {
 func TestClusterTextIsInNaturalOrder(t *testing.T) {
 	c := &fake{VoterHosts: []ft.HostID{"it-10", "it-2"}}
 	for _, n := range []string{"10", "2"} {
-		c.Reported.Groups = append(c.Reported.Groups, ft.GroupStatus{Name: "it-" + n, Members: []ft.GroupMemberStatus{{InstanceStatus: ft.InstanceStatus{Instance: ft.Instance{Domain: "web-10"}}}, {InstanceStatus: ft.InstanceStatus{Instance: ft.Instance{Domain: "web-2"}}}}, Losses: []ft.GroupLoss{{Domain: "r10"}, {Domain: "r2"}}})
+		c.Reported.Groups = append(c.Reported.Groups, overview.GroupStatus{Name: "it-" + n, Members: []overview.GroupMemberStatus{{InstanceStatus: overview.InstanceStatus{Instance: ft.Instance{Domain: "web-10"}}}, {InstanceStatus: overview.InstanceStatus{Instance: ft.Instance{Domain: "web-2"}}}}, Losses: []overview.GroupLoss{{Domain: "r10"}, {Domain: "r2"}}})
 		c.Proposal.Groups = append(c.Proposal.Groups, ft.GroupOutcome{Name: "it-" + n, After: ft.PairNonCompliant})
 		c.Reported.Alarms = append(c.Reported.Alarms, ft.Alarm{Code: "silent", Host: ft.HostID("it-" + n), Text: "it-" + n + " is away"})
 	}

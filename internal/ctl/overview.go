@@ -6,9 +6,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// overview is the output of "ftctl" and "ftctl --help". It fits a terminal of 80 by 24, including the shell prompts before and
+// overviewText is the output of "ftctl" and "ftctl --help". It fits a terminal of 80 by 24, including the shell prompts before and
 // after it.
-const overview = `ftctl protects KVM guests against the loss of a host or a whole rack. It keeps
+const overviewText = `ftctl protects KVM guests against the loss of a host or a whole rack. It keeps
 replicas of their disks on other hosts, and starts them there after a failure.
 
 Usage:
@@ -37,7 +37,7 @@ func installOverview(root *cobra.Command) {
 	root.SetHelpFunc(func(c *cobra.Command, args []string) {
 		// CalledAs is empty if "ftctl help" asks for the root's help.
 		if c == root && c.CalledAs() != "" {
-			fmt.Fprint(c.OutOrStdout(), overview)
+			fmt.Fprint(c.OutOrStdout(), overviewText)
 			return
 		}
 		full(c, args)

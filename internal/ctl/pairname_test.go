@@ -8,14 +8,15 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
-func lineOf(pair, guest string) ft.PairStatus {
-	half := func(h ft.HostID) *ft.InstanceStatus {
-		return &ft.InstanceStatus{Instance: ft.Instance{Host: h, Domain: guest}}
+func lineOf(pair, guest string) overview.PairStatus {
+	half := func(h ft.HostID) *overview.InstanceStatus {
+		return &overview.InstanceStatus{Instance: ft.Instance{Host: h, Domain: guest}}
 	}
-	return ft.PairStatus{Name: pair, Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}}
+	return overview.PairStatus{Name: pair, Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []overview.InstanceStatus{*half("host-b")}}
 }
 
 // asked writes down the pairs that requests name.
@@ -64,8 +65,8 @@ func TestCommandsAcceptTheNameOfAGuest(t *testing.T) {
 		"suspend-mirror X -- true", "switch X --dry-run", "unprotect X --dry-run", "failover X --dry-run", "test-boot X", "verify X --dry-run",
 		"preflight X host-c", "pair unset X --yes", "pairs X", "explain X", "history X",
 	} {
-		run := func(pairs ...ft.PairStatus) (code int, said string, named []string) {
-			c := &asked{fake: &fake{Reported: ft.Status{Pairs: pairs}, Layout: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}}
+		run := func(pairs ...overview.PairStatus) (code int, said string, named []string) {
+			c := &asked{fake: &fake{Reported: overview.Status{Pairs: pairs}, Layout: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}}
 			c.Layout.Hosts = []ft.Host{{Name: "host-a"}, {Name: "host-b"}}
 			for _, p := range pairs {
 				c.Layout.Pairs = append(c.Layout.Pairs, ft.Pair{Name: p.Name, Mechanism: p.Mechanism, Primary: &p.Primary.Instance, Secondaries: []ft.Instance{p.FirstSecondary().Instance}})

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/operation"
 )
@@ -24,7 +25,7 @@ type pairsAnswer struct {
 	Level ft.Level `json:"level"`
 	// The requested pairs, or all pairs if no place or status is given. For `ftctl unprotect --all`, the guests that are still
 	// protected.
-	Pairs []ft.PairStatus `json:"pairs"`
+	Pairs []overview.PairStatus `json:"pairs"`
 }
 
 func (a *app) pairsCommand() *cobra.Command {
@@ -83,7 +84,7 @@ their UUIDs and the mechanism.`,
 
 // choosePairs returns the pairs that match place and have one of the given statuses. place holds at most one name, of a guest,
 // a host or a fault domain. An empty list does not restrict the selection.
-func choosePairs(s ft.Status, place, statuses []string) ([]ft.PairStatus, error) {
+func choosePairs(s overview.Status, place, statuses []string) ([]overview.PairStatus, error) {
 	if len(place) == 0 && len(statuses) == 0 {
 		return s.Pairs, nil
 	}
@@ -100,10 +101,10 @@ func choosePairs(s ft.Status, place, statuses []string) ([]ft.PairStatus, error)
 			isSelected[h.Name] = true
 		}
 	}
-	out := []ft.PairStatus{}
+	out := []overview.PairStatus{}
 	for _, p := range s.Pairs {
 		hasPrimaryThere := p.Primary != nil && isSelected[p.Primary.Host]
-		hasSecondaryThere := slices.ContainsFunc(p.Secondaries, func(h ft.InstanceStatus) bool { return isSelected[h.Host] })
+		hasSecondaryThere := slices.ContainsFunc(p.Secondaries, func(h overview.InstanceStatus) bool { return isSelected[h.Host] })
 		matchesPlace := len(place) == 0 || hasPrimaryThere || hasSecondaryThere
 		if matchesPlace && (len(statuses) == 0 || slices.Contains(statuses, p.Status.String())) {
 			out = append(out, p)
@@ -114,7 +115,7 @@ func choosePairs(s ft.Status, place, statuses []string) ([]ft.PairStatus, error)
 
 // choosePairOfGuest returns the pair of the named guest, if it has one of the given statuses. choosePairs calls it for a name
 // that is not a host's.
-func choosePairOfGuest(s ft.Status, name string, statuses []string) ([]ft.PairStatus, error) {
+func choosePairOfGuest(s overview.Status, name string, statuses []string) ([]overview.PairStatus, error) {
 	p, err := operation.LookupPair(s, name)
 	if ft.CauseOf(err) == ft.CauseNoPair {
 		known := append(operation.GuestNames(s), operation.PairNames(s)...)
@@ -126,6 +127,6 @@ func choosePairOfGuest(s ft.Status, name string, statuses []string) ([]ft.PairSt
 	if err != nil {
 		return nil, err
 	}
-	s.Pairs = []ft.PairStatus{*p}
+	s.Pairs = []overview.PairStatus{*p}
 	return choosePairs(s, nil, statuses)
 }

@@ -10,13 +10,14 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
 // Names that people have typed are shown, but cannot control the terminal.
 func TestNamesStayText(t *testing.T) {
 	hostile := "web\x1b[2J\x1b]0;title\x07\r\u009b31m\u202etxt.exe"
-	f := &fake{Reported: ft.Status{Version: 1, Level: ft.LevelRack, Pairs: []ft.PairStatus{{Name: hostile, Status: ft.PairUnprotected, Reason: hostile, Primary: &ft.InstanceStatus{Instance: ft.Instance{Domain: hostile, Host: "host-a"}}}}}}
+	f := &fake{Reported: overview.Status{Version: 1, Level: ft.LevelRack, Pairs: []overview.PairStatus{{Name: hostile, Status: ft.PairUnprotected, Reason: hostile, Primary: &overview.InstanceStatus{Instance: ft.Instance{Domain: hostile, Host: "host-a"}}}}}}
 	f.OnEvents = func(wire.EventFilter) ([]ft.Event, error) {
 		return []ft.Event{{Seq: 1, Kind: ft.EventOperator, Text: hostile, By: "ann@host-a", Reason: hostile}}, nil
 	}

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -56,10 +57,11 @@ func (a *app) previewPlan(ctx context.Context, preview planPreview) error {
 
 // previewPlanOfDump calculates a plan from the file given with --from-dump, and prints it.
 func (a *app) previewPlanOfDump(ctx context.Context, preview planPreview) error {
-	s, err := a.readSnapshot()
+	dump, err := a.readDump()
 	if err != nil {
 		return err
 	}
+	s := dump.Snapshot
 	var plan ft.Plan
 	o, err := planner.OptionsOf(s.Policy, preview.request)
 	if err == nil {
@@ -68,15 +70,15 @@ func (a *app) previewPlanOfDump(ctx context.Context, preview planPreview) error 
 	if err != nil { // For example, the host to drain does not exist.
 		return exit.New(exit.Usage, err.Error(), "")
 	}
-	var status ft.Status
+	var status overview.Status
 	for _, h := range s.Hosts {
-		status.Hosts = append(status.Hosts, ft.HostStatus{Host: h, FaultDomain: h.Domain(s.Policy.Separation)})
+		status.Hosts = append(status.Hosts, overview.HostStatus{Host: h, FaultDomain: h.Domain(s.Policy.Separation)})
 	}
 	return a.printPlan(ctx, status, plan, preview)
 }
 
 // printPlan prints a plan as the result of a dry run.
-func (a *app) printPlan(ctx context.Context, s ft.Status, plan ft.Plan, preview planPreview) (err error) {
+func (a *app) printPlan(ctx context.Context, s overview.Status, plan ft.Plan, preview planPreview) (err error) {
 	if preview.preflight {
 		plan.Preflight = plans.Preflight(ctx, a.optionalCluster(), s, plan)
 	}

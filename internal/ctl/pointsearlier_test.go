@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -16,10 +17,10 @@ func clusterWithRebuiltGuest() *fake {
 		olderUUID: {Name: "db", Points: []wire.PointSummary{{Number: 77, Taken: time.Now().Add(-48 * time.Hour)}}},
 		newerUUID: {Name: "db", Points: []wire.PointSummary{{Number: 1, Taken: time.Now().Add(-time.Minute)}}},
 	}
-	return &fake{Archived: onFar(guests), Reported: ft.Status{
+	return &fake{Archived: onFar(guests), Reported: overview.Status{
 		Archives:   []ft.Archive{{Name: "far", Opened: ft.OpenedGuests{All: true}}},
-		GuestCount: &ft.GuestCount{},
-		Guests:     []ft.GuestStatus{{Name: "db", UUID: newerUUID, State: ft.ServiceRunning, Archived: []ft.Archived{{Archive: "far", Points: 1}}}},
+		GuestCount: &overview.GuestCount{},
+		Guests:     []overview.GuestStatus{{Name: "db", UUID: newerUUID, State: overview.ServiceRunning, Archived: []ft.Archived{{Archive: "far", Points: 1}}}},
 	}}
 }
 
@@ -54,14 +55,14 @@ func TestTheClusterListsSeveralDeletedGuestsWithOneName(t *testing.T) {
 }
 
 func TestAcknowledgeConfirmsTheCopyOfThePassphrase(t *testing.T) {
-	f := &fake{Reported: ft.Status{Alarms: []ft.Alarm{{Code: ft.AlarmPassphrase, Archive: "far", Text: "keep a copy"}}}}
+	f := &fake{Reported: overview.Status{Alarms: []ft.Alarm{{Code: ft.AlarmPassphrase, Archive: "far", Text: "keep a copy"}}}}
 	if got := ftctl(t.Context(), f, "archive", "acknowledge", "far"); got.code == 0 || !strings.Contains(got.stdout+got.stderr, "keep a copy") {
 		t.Errorf("got %+v, want the warning and a question", got)
 	}
 }
 
 func TestAcknowledgeShowsTheWarningsOfItsArchive(t *testing.T) {
-	f := &fake{Reported: ft.Status{Alarms: []ft.Alarm{{Code: ft.AlarmBackupReduced, Archive: "far", Text: "far was removed; if intended, run ftctl archive acknowledge far"}}}}
+	f := &fake{Reported: overview.Status{Alarms: []ft.Alarm{{Code: ft.AlarmBackupReduced, Archive: "far", Text: "far was removed; if intended, run ftctl archive acknowledge far"}}}}
 	for name, want := range map[string]string{"far": "far was removed\n", "near": "no warning to acknowledge"} {
 		if got := ftctl(t.Context(), f, "archive", "acknowledge", name, "--yes"); got.code != 0 || !strings.Contains(got.stdout+got.stderr, want) {
 			t.Errorf("%s: got %+v, want %q", name, got, want)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 )
 
@@ -13,7 +14,7 @@ import (
 
 // pollUntil waits until a condition holds, or until limit has passed. The condition makes its own requests. The error is that of ctx.
 func pollUntil(ctx context.Context, limit time.Duration, holds func() bool) (held bool, _ error) {
-	noStatus := func(context.Context) (ft.Status, error) { return ft.Status{}, nil }
+	noStatus := func(context.Context) (overview.Status, error) { return overview.Status{}, nil }
 	return operation.Local(noStatus, operation.Running, ft.AuditInfo{}, operation.Discard).Await(ctx, limit, holds)
 }
 

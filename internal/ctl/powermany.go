@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -34,7 +35,9 @@ func (a *app) powerMany(ctx context.Context, cl Cluster, r *operation.Run, names
 	goal.Several, goal.All = true, len(names) == 0
 	nothingToDo := "nothing to do: no mirrored guest is running"
 	if goal.Do == wire.PowerStart { // A guest that has a recovery instance on an archive is started only if it is named explicitly.
-		pairs = slices.DeleteFunc(pairs, func(p ft.PairStatus) bool { return power.WarnOfRecoveryInstance(a.Warn, r.Status, p.Name) && goal.All })
+		pairs = slices.DeleteFunc(pairs, func(p overview.PairStatus) bool {
+			return power.WarnOfRecoveryInstance(a.Warn, r.Status, p.Name) && goal.All
+		})
 		nothingToDo = "nothing to do: no guest is known to be stopped by ftctl stop --all"
 	}
 	if len(pairs) == 0 {
@@ -60,7 +63,7 @@ func (a *app) powerMany(ctx context.Context, cl Cluster, r *operation.Run, names
 
 // guestsToPower returns the named guests or, if names is empty, the guests that --all selects. For "ftctl stop --all", it warns
 // about the running guests that are not mirrored, and so are not stopped.
-func (a *app) guestsToPower(s ft.Status, names []string, action wire.PowerAction) (pairs []ft.PairStatus, err error) {
+func (a *app) guestsToPower(s overview.Status, names []string, action wire.PowerAction) (pairs []overview.PairStatus, err error) {
 	if len(names) > 0 {
 		return operation.LookupPairs(s, names)
 	}
@@ -69,10 +72,10 @@ func (a *app) guestsToPower(s ft.Status, names []string, action wire.PowerAction
 	for _, g := range s.Guests {
 		switch p := byName[g.Pair]; {
 		case p == nil || !p.Mechanism.Has(ft.DiskReplica):
-			if g.State == ft.ServiceRunning {
+			if g.State == overview.ServiceRunning {
 				notMirrored = append(notMirrored, g.Name)
 			}
-		case action == wire.PowerStart && g.StoppedWithAll, action != wire.PowerStart && g.State != ft.ServiceOff:
+		case action == wire.PowerStart && g.StoppedWithAll, action != wire.PowerStart && g.State != overview.ServiceOff:
 			pairs = append(pairs, *p)
 		}
 	}

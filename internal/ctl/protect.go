@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -253,7 +254,7 @@ func (a *app) confirmProtect(ctx context.Context, cl Cluster, r *operation.Run, 
 
 // printProtectPreview prints the result of a dry run, or of a command that has nothing to do. Like the real run, it fails if the guest
 // would not get all of its replicas.
-func (a *app) printProtectPreview(ctx context.Context, p *proposal, s ft.Status, goal *protect.Protect) (err error) {
+func (a *app) printProtectPreview(ctx context.Context, p *proposal, s overview.Status, goal *protect.Protect) (err error) {
 	preview, request := goal.Preview, goal.Request
 	request.Guest = goal.Guests[0].Name
 	for _, remark := range preview.Remarks {

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
@@ -210,24 +211,24 @@ type outdatedAtFirst struct {
 	hasAnswered *atomic.Bool
 }
 
-func (c outdatedAtFirst) Status(context.Context) (ft.Status, error) {
+func (c outdatedAtFirst) Status(context.Context) (overview.Status, error) {
 	s := c.Reported
 	if !c.hasAnswered.Swap(true) {
-		s.Pairs = []ft.PairStatus{s.Pairs[0]}
+		s.Pairs = []overview.PairStatus{s.Pairs[0]}
 		s.Pairs[0].Secondaries, s.Pairs[0].Protection = s.Pairs[0].Secondaries[:1], &ft.PairProtection{}
 	}
 	return agenttest.WithGuestList(s), nil
 }
 
 func TestProtectNamesTheDeletionsThatItsCheckHasFound(t *testing.T) {
-	on := func(host ft.HostID) ft.InstanceStatus {
-		return ft.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: host}}
+	on := func(host ft.HostID) overview.InstanceStatus {
+		return overview.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: host}}
 	}
 	c := protects()
 	c.Protecting.Kind, c.Protecting.Secondary = ft.MechanismMirror, &ft.Instance{Host: "host-b"}
-	c.Reported.Pairs = []ft.PairStatus{{
+	c.Reported.Pairs = []overview.PairStatus{{
 		Name: "web", Mechanism: ft.MechanismMirror, Protection: &ft.PairProtection{Wanted: 2},
-		Primary: new(on("host-a")), Secondaries: []ft.InstanceStatus{on("host-b"), on("host-c")},
+		Primary: new(on("host-a")), Secondaries: []overview.InstanceStatus{on("host-b"), on("host-c")},
 	}}
 	got := ftctl(t.Context(), outdatedAtFirst{c, new(atomic.Bool)}, "protect", "web", "--replicas", "1", "--dry-run")
 	if want := "this would give web 1 replica, and delete"; !strings.Contains(got.stdout, want) {
@@ -290,12 +291,12 @@ func TestProtectByMigration(t *testing.T) {
 }
 
 func TestUnprotectCommand(t *testing.T) {
-	status := ft.PairStatus{Name: "web", Mechanism: ft.MechanismCOLO}
+	status := overview.PairStatus{Name: "web", Mechanism: ft.MechanismCOLO}
 	c := protects()
 	if got := ftctl(t.Context(), c, "unprotect", "web", "--yes"); got.code != 0 || got.stdout != "web is not protected (already)\n" {
 		t.Errorf("%+v: want a pair that is none to be no error", got)
 	}
-	c.Reported.Pairs = []ft.PairStatus{status}
+	c.Reported.Pairs = []overview.PairStatus{status}
 	if got := ftctl(t.Context(), c, "unprotect", "web", "--dry-run"); got.code != 0 || len(endedPairs(c)) > 0 || !strings.HasSuffix(got.stdout, "dry run: nothing was changed\n") {
 		t.Errorf("%+v, ended %q", got, endedPairs(c))
 	}
@@ -313,14 +314,14 @@ func TestUnprotectCommand(t *testing.T) {
 
 func TestWhyOfACOLOPair(t *testing.T) {
 	tests := []struct {
-		line ft.PairStatus
+		line overview.PairStatus
 		want string
 	}{
-		{ft.PairStatus{Reason: "both instances in rack r1"}, "both instances in rack r1"},
-		{ft.PairStatus{Protection: &ft.PairProtection{State: ft.ProtectionProtected}}, ""},
-		{ft.PairStatus{Status: ft.PairCompliant, Protection: &ft.PairProtection{State: ft.ProtectionMoving}}, "moving"},
-		{ft.PairStatus{Status: ft.PairUnprotected, Reason: "it has no secondary", Protection: &ft.PairProtection{State: ft.ProtectionUnprotected, Reason: "no replica"}}, "unprotected: no replica"},
-		{ft.PairStatus{Status: ft.PairNonCompliant, Reason: "both instances in rack r1", Protection: &ft.PairProtection{State: ft.ProtectionDegraded, Reason: "no checkpoint"}}, "both instances in rack r1; degraded: no checkpoint"},
+		{overview.PairStatus{Reason: "both instances in rack r1"}, "both instances in rack r1"},
+		{overview.PairStatus{Protection: &ft.PairProtection{State: ft.ProtectionProtected}}, ""},
+		{overview.PairStatus{Status: ft.PairCompliant, Protection: &ft.PairProtection{State: ft.ProtectionMoving}}, "moving"},
+		{overview.PairStatus{Status: ft.PairUnprotected, Reason: "it has no secondary", Protection: &ft.PairProtection{State: ft.ProtectionUnprotected, Reason: "no replica"}}, "unprotected: no replica"},
+		{overview.PairStatus{Status: ft.PairNonCompliant, Reason: "both instances in rack r1", Protection: &ft.PairProtection{State: ft.ProtectionDegraded, Reason: "no checkpoint"}}, "both instances in rack r1; degraded: no checkpoint"},
 	}
 	for _, tt := range tests {
 		if got := tt.line.Why(); got != tt.want {

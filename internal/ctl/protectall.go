@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -76,7 +76,7 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, survey 
 }
 
 // completeSurvey returns a survey that asks a cluster, and shows its progress and its notes.
-func (a *app) completeSurvey(ctx context.Context, cl Cluster, s *ft.Status, survey protect.Survey) *protect.Survey {
+func (a *app) completeSurvey(ctx context.Context, cl Cluster, s *overview.Status, survey protect.Survey) *protect.Survey {
 	survey.Leader = cl
 	survey.Status = s
 	survey.Log = a.noteLog(ctx)

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/archive"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -28,7 +29,7 @@ func applicationCluster(memoryMiB int64, requests *[]wire.RestoreRequest) *fake 
 		*requests = append(slices.DeleteFunc(*requests, func(earlier wire.RestoreRequest) bool { return earlier.Guest == r.Guest }), r)
 		return nil
 	}
-	return &fake{Reported: ft.Status{Archives: []ft.Archive{{Name: "far"}}}, Layout: numbered(2, 2, 2), Archived: onFar(guests), OnRestore: record}
+	return &fake{Reported: overview.Status{Archives: []ft.Archive{{Name: "far"}}}, Layout: numbered(2, 2, 2), Archived: onFar(guests), OnRestore: record}
 }
 
 func restoreDryRun(t *testing.T, f *fake, args string) result {

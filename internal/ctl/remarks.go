@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/drain"
@@ -74,7 +75,7 @@ func (a *app) sayEstimate(ctx context.Context, plan ft.Plan, last ft.Run) {
 
 // showProposal prints a plan before it starts. It omits the planner's tables if the command is "ftctl drain" and only mirrored
 // guests are affected.
-func (a *app) showProposal(p *ui.Page, plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
+func (a *app) showProposal(p *ui.Page, plan ft.Plan, hosts []overview.HostStatus, pause *ft.Pause) {
 	if a.command.Name() == "drain" && len(plan.Groups) == 0 {
 		s, _ := a.currentSnapshot(a.command.Context()) // Without the snapshot, no guest is known to be mirrored.
 		if ft.OnlyMirrored(s.Pairs, plan.Moves...) {
@@ -115,7 +116,7 @@ func (a *app) showDrains(ctx context.Context) {
 }
 
 // explainDrains adds to p the reasons why secondaries are still on drained hosts.
-func (a *app) explainDrains(ctx context.Context, p *ui.Page, s *ft.Status) {
+func (a *app) explainDrains(ctx context.Context, p *ui.Page, s *overview.Status) {
 	p.SetDrains(s, drain.WhyStaying(ctx, a.optionalCluster(), s, a.currentSnapshot))
 }
 

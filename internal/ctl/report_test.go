@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/cluster/api/published"
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/monitor/report"
 	"ftagent/internal/monitor/report/reporttest"
@@ -22,7 +22,7 @@ import (
 type withPast struct {
 	*fake
 	record uptime.Record
-	guests *ft.Status
+	guests *overview.Status
 }
 
 func newWithPast(guests, days int, now time.Time) withPast {

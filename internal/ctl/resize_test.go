@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -43,8 +44,8 @@ func TestResize(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &growing{mirroredWeb(ft.MechanismMirror), 20 << 30}
-			c.Reported.Guests = []ft.GuestStatus{{Name: "web", Pair: "web", State: ft.ServiceRunning}, {Name: "off", State: ft.ServiceOff}}
-			c.Reported.GuestCount = &ft.GuestCount{}
+			c.Reported.Guests = []overview.GuestStatus{{Name: "web", Pair: "web", State: overview.ServiceRunning}, {Name: "off", State: overview.ServiceOff}}
+			c.Reported.GuestCount = &overview.GuestCount{}
 			if got := ftctl(t.Context(), c, strings.Fields("resize "+args)...); got.code != want.code || c.bytes != want.gib<<30 {
 				t.Errorf("%s: %+v, and it has %d GiB: want %+v", args, got, c.bytes>>30, want)
 			}

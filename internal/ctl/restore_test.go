@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/archive/store"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -82,7 +83,7 @@ func onFar(guests agenttest.ArchivedGuests) map[string]agenttest.ArchivedGuests 
 
 func TestTheClusterListsThePointsOfADeletedGuest(t *testing.T) {
 	db := wire.ArchivedGuest{Name: "db", Points: []wire.PointSummary{{Number: 7, Occasion: wire.Occasion{KeepS: 3600, Reason: "an \x1b upgrade"}}}}
-	f := &fake{Reported: ft.Status{Archives: []ft.Archive{{Name: "far"}}}, Archived: onFar(agenttest.ArchivedGuests{olderUUID: db})}
+	f := &fake{Reported: overview.Status{Archives: []ft.Archive{{Name: "far"}}}, Archived: onFar(agenttest.ArchivedGuests{olderUUID: db})}
 	for args, want := range map[string]string{"points": "are no longer backed up: db", "points db": `an \x1b upgrade, kept for`} {
 		if got := ftctl(t.Context(), f, append(strings.Fields(args), "--socket", "/any")...); got.code != 0 || !strings.Contains(got.stdout, want) {
 			t.Errorf("%s: got %+v, want %q", args, got, want)

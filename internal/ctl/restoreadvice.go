@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -19,7 +20,7 @@ func withRestoreAdvice(ctx context.Context, cl Cluster, pair string, refusal err
 	}
 	s, _ := cl.Status(ctx) // Without a status, the refusal keeps its own hint.
 	g := operation.GuestOf(s, pair)
-	if g.Recovery != ft.RecoveryRestore {
+	if g.Recovery != overview.RecoveryRestore {
 		return refusal
 	}
 	return exit.New(exit.Refused, g.Name+" cannot be started, because "+g.Detail, wire.LosslessFirst(g.LosslessAdvice, "run "+g.Help.Line))

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/archive"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -83,20 +84,20 @@ func TestRestoreAllInTheClusterLeavesStoppedGuestsOff(t *testing.T) {
 	for _, test := range []struct {
 		name, flag string
 		old, new   wire.ArchivedGuest
-		inCluster  []ft.GuestStatus
+		inCluster  []overview.GuestStatus
 		staysOff   bool
 	}{
 		{name: "stopped", flag: "--in-place", old: guest("old", true), new: guest("new", false), staysOff: true},
 		{name: "running", flag: "--in-place", old: guest("old", false), new: guest("new", false)},
 		{
 			name: "beside a guest of the cluster", flag: "--in-place", old: guest("old", true), new: guest("new", false), staysOff: true,
-			inCluster: []ft.GuestStatus{{Name: "new", UUID: newerUUID, State: ft.ServiceRunning}},
+			inCluster: []overview.GuestStatus{{Name: "new", UUID: newerUUID, State: overview.ServiceRunning}},
 		},
 		{name: "off on the archive", flag: "--home", old: guest("old", true, idle), new: guest("new", false, idle), staysOff: true},
 		{name: "started on the archive", flag: "--home", old: guest("old", true, serving), new: guest("new", false, serving)},
 	} {
 		f := &fake{
-			Reported: ft.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: test.inCluster},
+			Reported: overview.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: test.inCluster},
 			Layout:   numbered(2, 2, 2),
 			Archived: onFar(agenttest.ArchivedGuests{olderUUID: test.old, newerUUID: test.new}),
 		}

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -18,14 +19,14 @@ func closesRestores(f *fake, r wire.RestoreRequest) error {
 
 func TestAGuestThatHasStoppedSinceItsRestoreCanBeRestoredAgain(t *testing.T) {
 	for name, tt := range map[string]struct {
-		state         ft.Service
+		state         overview.Service
 		isNew, halted bool
 		args, says    string
 	}{
-		"it is shut off":   {state: ft.ServiceOff, args: "db", says: "repeat this command to restore it again"},
-		"it has crashed":   {state: ft.ServiceDown, args: "db", says: "repeat this command to restore it again"},
-		"it never started": {state: ft.ServiceOff, halted: true, args: "db", says: "repeat this command to restore it again"},
-		"it was recreated": {state: ft.ServiceOff, isNew: true, args: "db --at 8", says: "if you keep it, run ftctl protect db"},
+		"it is shut off":   {state: overview.ServiceOff, args: "db", says: "repeat this command to restore it again"},
+		"it has crashed":   {state: overview.ServiceDown, args: "db", says: "repeat this command to restore it again"},
+		"it never started": {state: overview.ServiceOff, halted: true, args: "db", says: "repeat this command to restore it again"},
+		"it was recreated": {state: overview.ServiceOff, isNew: true, args: "db --at 8", says: "if you keep it, run ftctl protect db"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

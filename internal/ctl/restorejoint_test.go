@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -26,9 +27,9 @@ func shopCluster() *fake {
 	damaged := point(13, 1, "c")
 	damaged.Damaged = "a checksum differs"
 	f := restoreCluster(acceptAll)
-	f.Reported.Guests = []ft.GuestStatus{
-		{Name: "app", UUID: appUUID, Host: "host-a", State: ft.ServiceRunning},
-		{Name: "db", UUID: dbUUID, Host: "host-b", State: ft.ServiceRunning},
+	f.Reported.Guests = []overview.GuestStatus{
+		{Name: "app", UUID: appUUID, Host: "host-a", State: overview.ServiceRunning},
+		{Name: "db", UUID: dbUUID, Host: "host-b", State: overview.ServiceRunning},
 	}
 	f.Archived["far"] = agenttest.ArchivedGuests{
 		appUUID: {Name: "app", Pair: "app", Points: []wire.PointSummary{point(1, 3, "a"), point(2, 2, "b"), point(3, 1, "c"), point(4, 0, "")}},
@@ -93,7 +94,7 @@ func TestARepeatedJointRestoreKeepsItsInstant(t *testing.T) {
 	f := shopCluster()
 	f.Reported.Restores = []ft.RestoreProgress{started}
 	f.Reported.Guests[1].Host = "host-c"
-	f.Reported.Guests[1].FailedOver = &ft.FailedOver{From: "host-b", Outdated: true}
+	f.Reported.Guests[1].FailedOver = &overview.FailedOver{From: "host-b", Outdated: true}
 	wantJointRestore(t, f, "app db --dry-run --no-undo", exit.Done, keepsApp, "db will be restored from restore point 11 ")
 }
 

@@ -9,12 +9,13 @@ import (
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
 func TestARollbackListsItsDifferencesBeforeItAsks(t *testing.T) {
 	const difference = "its firmware changes from UEFI back to BIOS"
-	guest := ft.GuestStatus{Name: "db", UUID: olderUUID, Host: "host-a", State: ft.ServiceRunning}
+	guest := overview.GuestStatus{Name: "db", UUID: olderUUID, Host: "host-a", State: overview.ServiceRunning}
 	archived := wire.ArchivedGuest{Name: "db", UUID: olderUUID, Points: []wire.PointSummary{{Number: 1, Taken: time.Now().Add(-time.Minute)}}}
 	for name, tt := range map[string]struct {
 		flags string
@@ -29,7 +30,7 @@ func TestARollbackListsItsDifferencesBeforeItAsks(t *testing.T) {
 		"no answer":         {flags: "--dry-run", err: &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer"}, says: "could not be compared"},
 	} {
 		f := &fake{
-			Reported:     ft.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: []ft.GuestStatus{guest}, GuestCount: &ft.GuestCount{Guests: 1}},
+			Reported:     overview.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: []overview.GuestStatus{guest}, GuestCount: &overview.GuestCount{Guests: 1}},
 			Archived:     onFar(agenttest.ArchivedGuests{olderUUID: archived}),
 			PreviewNotes: []string{difference}, PreviewErr: tt.err,
 		}

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -16,9 +17,9 @@ import (
 // each request of a restore.
 func restoreCluster(answer func(*fake, wire.RestoreRequest) error) *fake {
 	points := []wire.PointSummary{{Number: 6, Taken: time.Now().Add(-time.Hour)}, {Number: 8, Taken: time.Now().Add(-time.Minute)}}
-	f := &fake{Reported: ft.Status{
-		Archives: []ft.Archive{{Name: "far"}}, GuestCount: &ft.GuestCount{Guests: 1},
-		Guests: []ft.GuestStatus{{Name: "db", UUID: olderUUID, Host: "host-a", State: ft.ServiceRunning}},
+	f := &fake{Reported: overview.Status{
+		Archives: []ft.Archive{{Name: "far"}}, GuestCount: &overview.GuestCount{Guests: 1},
+		Guests: []overview.GuestStatus{{Name: "db", UUID: olderUUID, Host: "host-a", State: overview.ServiceRunning}},
 	}}
 	f.Archived = onFar(agenttest.ArchivedGuests{olderUUID: {Name: "db", Pair: "db", UUID: olderUUID, Points: points}})
 	f.OnRestore = func(r wire.RestoreRequest) error { return answer(f, r) }
@@ -79,13 +80,13 @@ func TestWhichPointARestoreTakesAfterAnUnfinishedOne(t *testing.T) {
 	for name, tt := range map[string]struct {
 		open    ft.RestoreProgress
 		deleted bool
-		lost    *ft.LostGuest
+		lost    *overview.LostGuest
 		says    []string
 	}{
 		"a repeated rollback":         {open: abandoned, says: []string{"will be restored from restore point 6", "unfinished restore", "--at 8"}},
 		"the guest was deleted since": {open: abandoned, deleted: true, says: []string{"from restore point 8"}},
 		"after the commit":            {open: stuck, says: []string{"will be restored from restore point 6"}},
-		"its images were lost since":  {open: abandoned, lost: &ft.LostGuest{InPlace: true}, says: []string{"point 8"}},
+		"its images were lost since":  {open: abandoned, lost: &overview.LostGuest{InPlace: true}, says: []string{"point 8"}},
 		"deleted after the commit":    {open: stuck, deleted: true, says: []string{"from restore point 6", "--at 8"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -126,7 +127,7 @@ func TestADryRunOfAllGuestsPredictsRefusals(t *testing.T) {
 	})
 	t.Run("of the guest's host", func(t *testing.T) {
 		f := restoreCluster(acceptAll)
-		f.Reported.Guests[0].Lost = &ft.LostGuest{InPlace: true}
+		f.Reported.Guests[0].Lost = &overview.LostGuest{InPlace: true}
 		f.PreviewErr = &ft.Fault{Code: ft.FaultRefused, Text: "no space"}
 		wantRestore(t, f, "--all --dry-run", exit.Failed, "no space", "would fail")
 	})
@@ -141,7 +142,7 @@ func TestTheAdviceForADeletedGuestDoesNotFindItsSuccessor(t *testing.T) {
 
 func TestTheForecastForAGuestThatIsOff(t *testing.T) {
 	f := restoreCluster(acceptAll)
-	f.Reported.Guests[0].State = ft.ServiceOff
+	f.Reported.Guests[0].State = overview.ServiceOff
 	wantRestore(t, f, "db --dry-run --no-undo", exit.Done, "The guest is shut off on host-a, and is started afterwards")
 }
 
@@ -152,20 +153,20 @@ func TestAGuestWithoutImagesNeedsNoUndoBeforeAnythingIsFetched(t *testing.T) {
 		}
 		return nil
 	})
-	f.Reported.Guests[0].Lost = &ft.LostGuest{InPlace: true}
+	f.Reported.Guests[0].Lost = &overview.LostGuest{InPlace: true}
 	wantRestore(t, f, "db --yes", exit.Refused, "--no-undo")
 	wantRestore(t, f, "--all --yes", exit.Refused, "--no-undo")
 	wantRestore(t, f, "db --dry-run", exit.Done, "The guest is restored on host-a, which has lost the guest's images")
 }
 
 func TestTheForecastSaysWhatHappensToAnOldCopy(t *testing.T) {
-	for protection, want := range map[ft.ProtectionLevel]string{
-		ft.ProtectionLevelDegraded: "An old copy that returns is stopped",
-		ft.ProtectionLevelNone:     "An old copy that returns is stopped",
+	for protection, want := range map[overview.ProtectionLevel]string{
+		overview.ProtectionLevelDegraded: "An old copy that returns is stopped",
+		overview.ProtectionLevelNone:     "An old copy that returns is stopped",
 	} {
 		f := restoreCluster(acceptAll)
 		f.Reported.Guests[0].Protection = protection
-		f.Reported.Guests[0].Lost = &ft.LostGuest{}
+		f.Reported.Guests[0].Lost = &overview.LostGuest{}
 		wantRestore(t, f, "db --dry-run", exit.Done, want)
 	}
 }

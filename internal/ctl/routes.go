@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/move"
 	"ftagent/internal/planner"
@@ -66,7 +66,7 @@ func (a *app) rebalanceBySwitching(ctx context.Context) error {
 	return exit.Silent(exit.No)
 }
 
-func isAwayFromPreferredHost(g ft.GuestStatus) bool {
+func isAwayFromPreferredHost(g overview.GuestStatus) bool {
 	return g.PreferredHost != "" && g.PreferredHost != g.Host
 }
 

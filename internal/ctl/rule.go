@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -162,9 +163,9 @@ begun continues. Guests that were exempted stay exempt from the other rules.`,
 
 // rulesAnswer is `ftctl rule list -o json`.
 type rulesAnswer struct {
-	Version int               `json:"version"`
-	Rules   []ft.StandingRule `json:"rules"`  // the rules; the first that matches a guest applies
-	Guests  []ft.GuestStatus  `json:"guests"` // the guests that match a rule, but have not had a replica yet
+	Version int                    `json:"version"`
+	Rules   []ft.StandingRule      `json:"rules"`  // the rules; the first that matches a guest applies
+	Guests  []overview.GuestStatus `json:"guests"` // the guests that match a rule, but have not had a replica yet
 }
 
 func (a *app) ruleListCommand() *cobra.Command {
@@ -179,7 +180,7 @@ func (a *app) ruleListCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		answer := rulesAnswer{Version: 1, Rules: append([]ft.StandingRule{}, s.Rules...), Guests: []ft.GuestStatus{}}
+		answer := rulesAnswer{Version: 1, Rules: append([]ft.StandingRule{}, s.Rules...), Guests: []overview.GuestStatus{}}
 		for _, g := range s.Guests {
 			if g.Rule != nil {
 				answer.Guests = append(answer.Guests, g)

@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/planner"
 )
@@ -117,7 +118,7 @@ func inWork(t *testing.T, hosts, racks, pairs int) *fake {
 	c.Ledger.Plans = []ft.StoredPlan{{Plan: plan, Stored: drained}}
 	c.Ledger.Plans[0].Plan.ID = "p-1"
 	c.Layout, c.OnProtectAll = s, func(wire.ProtectAllRequest) wire.ProtectAll { return unpaired(c.Reported.Hosts) }
-	c.Reported.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 4.9, PromoteAfterS: 20, Voters: []ft.HostID{"host-1", "host-2", "host-3"}}
+	c.Reported.Failover = &overview.FailoverTerms{Mode: "confirm", LostAfterS: 4.9, PromoteAfterS: 20, Voters: []ft.HostID{"host-1", "host-2", "host-3"}}
 	for i := range c.Reported.Hosts {
 		c.Reported.Hosts[i].Others = new(2)
 	}
@@ -126,7 +127,7 @@ func inWork(t *testing.T, hosts, racks, pairs int) *fake {
 }
 
 // unpaired returns two unpaired guests on each host. Some of them cannot have a copy.
-func unpaired(hosts []ft.HostStatus) (all wire.ProtectAll) {
+func unpaired(hosts []overview.HostStatus) (all wire.ProtectAll) {
 	for i, h := range hosts {
 		to := hosts[(i+len(hosts)/2)%len(hosts)]
 		g := wire.Protectable{Guest: "db-" + string(h.Name), Host: h.Name, Domain: h.FaultDomain, Kind: ft.MechanismMirror, To: to.Name, ToDomain: to.FaultDomain, MemoryMiB: 16 << 10, DiskGiB: 200}

@@ -7,30 +7,31 @@ import (
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
 
 // withTwoReplicas returns a cluster of three voters in which web runs on host-1, and its replica on host-3 may be behind.
 func withTwoReplicas(inSync bool) *fake {
-	half := func(h ft.HostID) *ft.InstanceStatus {
-		return &ft.InstanceStatus{Instance: ft.Instance{Host: h, Domain: "web"}, FaultDomain: ft.Domain(h)}
+	half := func(h ft.HostID) *overview.InstanceStatus {
+		return &overview.InstanceStatus{Instance: ft.Instance{Host: h, Domain: "web"}, FaultDomain: ft.Domain(h)}
 	}
 	replicas := []ft.ReplicaStatus{{Host: "host-2", InSync: true}, {Host: "host-3", InSync: inSync}}
-	g := ft.GuestStatus{Name: "web", Pair: "web", State: ft.ServiceRunning, Protection: ft.ProtectionLevelProtected, Host: "host-1", Replica: "host-2", Wanted: 2, Replicas: replicas}
+	g := overview.GuestStatus{Name: "web", Pair: "web", State: overview.ServiceRunning, Protection: overview.ProtectionLevelProtected, Host: "host-1", Replica: "host-2", Wanted: 2, Replicas: replicas}
 	if !inSync {
 		replicas[1].Reason, g.Reason = "it is behind", "1 of 2 replicas; it is behind"
 	}
 	f := &fake{Layout: numbered(3, 3, 0), FailoverViews: []wire.FailoverView{standing(ft.FailoverDone, "")}}
 	f.Protecting = wire.Protecting{Pair: "web", Kind: ft.MechanismMirror, Host: "host-1", Secondary: &half("host-2").Instance}
-	f.Reported = ft.Status{Settled: true, Leader: new(ft.HostID("host-1")), Failover: &ft.FailoverTerms{}, Summary: ft.Compliance{Pairs: 1, Compliant: 1}, Pairs: []ft.PairStatus{{
-		Name: "web", Mechanism: ft.MechanismMirror, Status: ft.PairCompliant, Primary: half("host-1"), Secondaries: []ft.InstanceStatus{*half("host-2"), *half("host-3")},
+	f.Reported = overview.Status{Settled: true, Leader: new(ft.HostID("host-1")), Failover: &overview.FailoverTerms{}, Summary: ft.Compliance{Pairs: 1, Compliant: 1}, Pairs: []overview.PairStatus{{
+		Name: "web", Mechanism: ft.MechanismMirror, Status: ft.PairCompliant, Primary: half("host-1"), Secondaries: []overview.InstanceStatus{*half("host-2"), *half("host-3")},
 		Protection: &ft.PairProtection{State: ft.ProtectionProtected, Wanted: 2, Replicas: replicas},
 	}}}
 	for _, h := range f.Layout.Hosts {
-		f.Reported.Hosts, f.Reported.Failover.Voters = append(f.Reported.Hosts, ft.HostStatus{Host: h, Others: new(0)}), append(f.Reported.Failover.Voters, h.Name)
+		f.Reported.Hosts, f.Reported.Failover.Voters = append(f.Reported.Hosts, overview.HostStatus{Host: h, Others: new(0)}), append(f.Reported.Failover.Voters, h.Name)
 	}
-	summary.Fill(&f.Reported, []ft.GuestStatus{g}, nil)
+	summary.Fill(&f.Reported, []overview.GuestStatus{g}, nil)
 	return f
 }
 
@@ -137,7 +138,7 @@ func TestARoundSaysWhenNoVoterIsSpare(t *testing.T) {
 
 func TestTheReplicaOfAStoppedGuestHoldsNoHostUp(t *testing.T) {
 	f := withTwoReplicas(false)
-	f.Reported.Pairs[0].Primary, f.Reported.Pairs[0].Stopped = nil, ft.ServiceOff
+	f.Reported.Pairs[0].Primary, f.Reported.Pairs[0].Stopped = nil, overview.ServiceOff
 	if got := ftctl(t.Context(), f, "ok-to-stop", "host-2"); got.code != 0 {
 		t.Errorf("got %+v, want it OK", got)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 // A command for one guest waits for a host that has just come back, but not for ever.
@@ -25,7 +26,7 @@ func TestCommandsWaitForASettledView(t *testing.T) {
 				c := protects()
 				c.UnsettledUntil = time.Now().Add(tt.after)
 				c.Protecting.Restart, c.Protecting.Migrate = true, "host-b"
-				c.Reported.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismCOLO}}
+				c.Reported.Pairs = []overview.PairStatus{{Name: "web", Mechanism: ft.MechanismCOLO}}
 				got := ftctl(t.Context(), c, strings.Fields(tt.args)...)
 				if got.code != tt.code || strings.Contains(got.stderr, "not settled") != (tt.code != 0) {
 					t.Errorf("%+v, want exit code %d", got, tt.code)

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // sortKeys lists the keys by which a list can be sorted. The first key also breaks ties.
@@ -31,23 +32,23 @@ func byNatural[T any, N ~string](name func(*T) N) func(a, b *T) int {
 	return func(a, b *T) int { return text.CompareNatural(name(a), name(b)) }
 }
 
-func hostKeys() (all sortKeys[ft.HostStatus]) {
+func hostKeys() (all sortKeys[overview.HostStatus]) {
 	for _, c := range ui.HostColumns {
 		if c.SortKey != "" {
-			all = append(all, sortKey[ft.HostStatus]{c.SortKey, c.Compare})
+			all = append(all, sortKey[overview.HostStatus]{c.SortKey, c.Compare})
 		}
 	}
 	return all
 }
 
-var pairKeys = sortKeys[ft.PairStatus]{
-	{"name", byNatural(func(l *ft.PairStatus) string { return l.Name })},
-	{"status", byValue(func(l *ft.PairStatus) int { return ui.Urgency(*l) })},
-	{"primary", byNatural(func(l *ft.PairStatus) ft.HostID { return hostOf(l.Primary) })},
-	{"secondary", byNatural(func(l *ft.PairStatus) ft.HostID { return hostOf(l.FirstSecondary()) })},
+var pairKeys = sortKeys[overview.PairStatus]{
+	{"name", byNatural(func(l *overview.PairStatus) string { return l.Name })},
+	{"status", byValue(func(l *overview.PairStatus) int { return ui.Urgency(*l) })},
+	{"primary", byNatural(func(l *overview.PairStatus) ft.HostID { return hostOf(l.Primary) })},
+	{"secondary", byNatural(func(l *overview.PairStatus) ft.HostID { return hostOf(l.FirstSecondary()) })},
 }
 
-func hostOf(h *ft.InstanceStatus) ft.HostID {
+func hostOf(h *overview.InstanceStatus) ft.HostID {
 	if h == nil {
 		return ""
 	}

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ctl/setup"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -62,19 +63,19 @@ type agentRequests interface {
 
 // status returns the status that read-only commands print. It comes from the leader or, with --from-dump, is derived from the
 // file.
-func (a *app) status(ctx context.Context) (ft.Status, error) {
+func (a *app) status(ctx context.Context) (overview.Status, error) {
 	if a.dumpFile != "" {
-		s, err := a.readSnapshot()
+		dump, err := a.readDump()
 		if err != nil {
-			return ft.Status{}, err
+			return overview.Status{}, err
 		}
-		derived := statusOfSnapshot(s)
+		derived := statusOfDump(dump)
 		a.cacheNames(&derived)
 		return derived, nil
 	}
 	c, err := a.cluster()
 	if err != nil {
-		return ft.Status{}, err
+		return overview.Status{}, err
 	}
 	s, err := c.Status(ctx)
 	s.WorstLoss = s.WorstOutage()
@@ -88,7 +89,8 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 // the file.
 func (a *app) currentSnapshot(ctx context.Context) (ft.Snapshot, error) {
 	if a.dumpFile != "" {
-		return a.readSnapshot()
+		dump, err := a.readDump()
+		return dump.Snapshot, err
 	}
 	c, err := a.cluster()
 	if err != nil {
@@ -129,8 +131,8 @@ func (a *app) optionalCluster() Cluster {
 	return nil
 }
 
-// readSnapshot reads and validates the file given with --from-dump, and caches the result. Any error is a usage error.
-func (a *app) readSnapshot() (ft.Snapshot, error) {
+// readDump reads and validates the file given with --from-dump, and caches the result. Any error is a usage error.
+func (a *app) readDump() (snapshot.Dump, error) {
 	if a.dump != nil {
 		return *a.dump, nil
 	}
@@ -138,35 +140,35 @@ func (a *app) readSnapshot() (ft.Snapshot, error) {
 	if a.dumpFile != "-" {
 		f, err := os.Open(a.dumpFile)
 		if err != nil {
-			return ft.Snapshot{}, exit.New(exit.Usage, fmt.Sprintf("%s: %v", a.dumpFile, text.WithoutPath(err)), "")
+			return snapshot.Dump{}, exit.New(exit.Usage, fmt.Sprintf("%s: %v", a.dumpFile, text.WithoutPath(err)), "")
 		}
 		defer func() { _ = f.Close() }() // The file was only read.
 		in, name = f, a.dumpFile
 	}
-	s, err := snapshot.Decode(in)
+	dump, err := snapshot.DecodeDump(in)
 	if err != nil {
-		return s, exit.New(exit.Usage, name+": "+err.Error(), "")
+		return dump, exit.New(exit.Usage, name+": "+err.Error(), "")
 	}
-	a.dump = &s
-	return s, nil
+	a.dump = &dump
+	return dump, nil
 }
 
 // fetchPair looks up a pair by a user-supplied name, for a command that can work without the status. If the status is not
 // available, it assumes that name is the pair's name, and the command's own request reports any problem.
-func fetchPair(ctx context.Context, cl Cluster, name string) (ft.PairStatus, error) {
+func fetchPair(ctx context.Context, cl Cluster, name string) (overview.PairStatus, error) {
 	s, _ := cl.Status(ctx)
 	return pairOfStatus(s, name)
 }
 
 // pairOfStatus looks up a pair by a user-supplied name. If s is empty because the request for it has failed, it assumes that
 // name is the pair's name.
-func pairOfStatus(s ft.Status, name string) (ft.PairStatus, error) {
+func pairOfStatus(s overview.Status, name string) (overview.PairStatus, error) {
 	if len(s.Hosts)+len(s.Pairs) == 0 {
-		return ft.PairStatus{Name: name}, nil
+		return overview.PairStatus{Name: name}, nil
 	}
 	p, err := operation.LookupPair(s, name)
 	if err != nil {
-		return ft.PairStatus{}, err
+		return overview.PairStatus{}, err
 	}
 	return *p, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -52,10 +53,12 @@ If no leader answers, it shows the last state that the agent knows, with its age
 }
 
 // hasProblems reports whether "ftctl status --exit-code" should exit with 3.
-func hasProblems(s *ft.Status) bool {
-	troubled := s.GuestCount.Down+s.GuestCount.Unknown > 0 || slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return summary.Troubled(&g, s.GuestCount.Warn) })
+func hasProblems(s *overview.Status) bool {
+	troubled := s.GuestCount.Down+s.GuestCount.Unknown > 0 || slices.ContainsFunc(s.Guests, func(g overview.GuestStatus) bool { return summary.Troubled(&g, s.GuestCount.Warn) })
 	alarmed := slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Severity() == ft.SeverityCritical })
-	misplaced := slices.ContainsFunc(s.Pairs, func(p ft.PairStatus) bool { return p.Status != ft.PairCompliant && p.Stopped != ft.ServiceOff })
+	misplaced := slices.ContainsFunc(s.Pairs, func(p overview.PairStatus) bool {
+		return p.Status != ft.PairCompliant && p.Stopped != overview.ServiceOff
+	})
 	if troubled || alarmed || misplaced {
 		return true
 	}

@@ -10,13 +10,14 @@ import (
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/planner"
 )
 
 // cluster returns a status with n pairs, the first of them not compliant, in this many racks.
-func cluster(n, racks int) ft.Status {
+func cluster(n, racks int) overview.Status {
 	leader := ft.HostID("host-a")
-	s := ft.Status{
+	s := overview.Status{
 		Version: 1, Leader: &leader, Term: 4, ViewAgeS: 1.2, Settled: true, Level: ft.LevelRack,
 		Summary: ft.Compliance{Pairs: n, Compliant: n - 1, NonCompliant: 1},
 	}
@@ -25,14 +26,14 @@ func cluster(n, racks int) ft.Status {
 		s.Matrix.Cells = append(s.Matrix.Cells, make([]int, racks))
 	}
 	for i := range n {
-		l := ft.PairStatus{
+		l := overview.PairStatus{
 			Name: fmt.Sprintf("vm-%d", i), Status: ft.PairCompliant,
-			Primary:     &ft.InstanceStatus{Instance: ft.Instance{Host: "host-a", Domain: "p"}, FaultDomain: "r00"},
-			Secondaries: []ft.InstanceStatus{{Instance: ft.Instance{Host: "host-b", Domain: "s"}, FaultDomain: "r01"}},
+			Primary:     &overview.InstanceStatus{Instance: ft.Instance{Host: "host-a", Domain: "p"}, FaultDomain: "r00"},
+			Secondaries: []overview.InstanceStatus{{Instance: ft.Instance{Host: "host-b", Domain: "s"}, FaultDomain: "r01"}},
 		}
 		if i == 0 {
 			l.Status, l.Reason, l.FirstSecondary().FaultDomain = ft.PairNonCompliant, "both instances in rack r00", "r00"
-			l.Short = &ft.ShortReason{Brief: "same rack", Common: "both instances in one rack", Shared: "r00"}
+			l.Short = &overview.ShortReason{Brief: "same rack", Common: "both instances in one rack", Shared: "r00"}
 		}
 		s.Pairs = append(s.Pairs, l)
 	}
@@ -45,9 +46,9 @@ func TestStatusOfManyBadPairs(t *testing.T) {
 	for i := range s.Pairs {
 		l := &s.Pairs[i]
 		l.Status, l.Reason = ft.PairNonCompliant, fmt.Sprintf("both instances in rack r%02d", i%2)
-		l.Short = &ft.ShortReason{Brief: l.Reason, Common: "both instances in one rack", Shared: fmt.Sprintf("r%02d", i%2)}
+		l.Short = &overview.ShortReason{Brief: l.Reason, Common: "both instances in one rack", Shared: fmt.Sprintf("r%02d", i%2)}
 	}
-	s.Pairs[3999].Lost, s.Pairs[3999].Status, s.Pairs[3999].Reason = ft.LostBoth, ft.PairUnknown, "host-a and host-b, where its instances are, are dead"
+	s.Pairs[3999].Lost, s.Pairs[3999].Status, s.Pairs[3999].Reason = overview.LostBoth, ft.PairUnknown, "host-a and host-b, where its instances are, are dead"
 	s.Pairs[3999].Short = nil
 	got := ftctl(t.Context(), &fake{Reported: s}, "status")
 	if n := strings.Count(got.stdout, "\n"); n > 40 {
@@ -116,7 +117,7 @@ func TestOutputErrorIsNotSuccess(t *testing.T) {
 func TestStatusOfAHostThatIsBeingSwitchedOff(t *testing.T) {
 	at := time.Date(2026, 1, 5, 3, 12, 0, 0, time.Local)
 	is := ft.SwitchOff{Control: ft.Control{Target: "host-b", AuditInfo: ft.AuditInfo{At: at, Reason: "it is lost, and web could continue elsewhere"}}, Attempt: 1, Running: true}
-	c := &fake{Reported: ft.Status{Controls: &ft.Controls{SwitchOffs: []ft.SwitchOff{is}}}}
+	c := &fake{Reported: overview.Status{Controls: &ft.Controls{SwitchOffs: []ft.SwitchOff{is}}}}
 	const line = "FENCE  host-b is being powered off (started 03:12 (5 Jan)): it is lost, and web could continue elsewhere"
 	if got := ftctl(t.Context(), c, "status").stdout; !strings.Contains(got, line+"\n") {
 		t.Errorf("%s\nwant the line %s", got, line)
@@ -130,7 +131,7 @@ func TestStatusOfAHostThatIsBeingSwitchedOff(t *testing.T) {
 func TestADrillShowsEveryReplicaAndTheVoters(t *testing.T) {
 	var p ui.Page
 	p.Drill(&planner.DrillResult{
-		Summary: planner.DrillSummary{Pairs: 2, LosePrimary: 2, ProtectedAgain: 2, Fewer: 1}, VoterRisk: "too few", Outage: &ft.Outage{},
+		Summary: planner.DrillSummary{Pairs: 2, LosePrimary: 2, ProtectedAgain: 2, Fewer: 1}, VoterRisk: "too few", Outage: &overview.Outage{},
 		Pairs: []planner.DrillPair{{Pair: "a", NewSecondary: "h1", NewOthers: []ft.HostID{"h2"}}, {Pair: "b", Keeps: []ft.HostID{"h3"}, Why: "no room"}},
 	}, nil)
 	for _, want := range []string{"VOTERS: too few", "1 guest has fewer", "h2", "h3"} {
@@ -142,14 +143,14 @@ func TestADrillShowsEveryReplicaAndTheVoters(t *testing.T) {
 
 // The placement of the instances does not decide alone. The verdict of a drill is no better than its result for the guests.
 func TestADrillIsNoBetterThanItsGuests(t *testing.T) {
-	for want, o := range map[string]ft.Outage{
+	for want, o := range map[string]overview.Outage{
 		"NO SERVICE IS LOST":               {StartAgain: 1, Unpaired: new(0)},
 		"ONLY UNPROTECTED GUESTS ARE LOST": {StartAgain: 1, Unpaired: new(2)},
 		"SERVICE IS LOST":                  {StartAgain: 1, NoMajority: true},
 	} {
 		v := planner.DrillResult{Summary: planner.DrillSummary{Pairs: 1, LosePrimary: 1}, Outage: &o}
 		var p ui.Page
-		if p.Drill(&v, &ft.FailoverTerms{}); !strings.Contains(p.String(), "\n"+want+"\n") || v.OK() == o.NoMajority {
+		if p.Drill(&v, &overview.FailoverTerms{}); !strings.Contains(p.String(), "\n"+want+"\n") || v.OK() == o.NoMajority {
 			t.Errorf("%+v: OK is %v, want %q in\n%s", o, v.OK(), want, p.String())
 		}
 	}

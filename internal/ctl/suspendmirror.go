@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/client"
@@ -101,12 +102,12 @@ func (a *app) suspendMirror(ctx context.Context, name string, command []string, 
 }
 
 // suspend does the work of suspendMirror for a guest that is mirrored.
-func (a *app) suspend(ctx context.Context, cl Cluster, p ft.PairStatus, command []string, duration time.Duration) error {
+func (a *app) suspend(ctx context.Context, cl Cluster, p overview.PairStatus, command []string, duration time.Duration) error {
 	mirror := mirroring{app: a, cluster: cl, pair: p}
 	name := p.Called()
 	request := bindRequest(cl.Suspend, wire.SuspendRequest{Pair: p.Name, ForS: int64(duration / time.Second)})
 	switch {
-	case a.isDryRun && p.Stopped == ft.ServiceOff:
+	case a.isDryRun && p.Stopped == overview.ServiceOff:
 		return a.previewRequest(ctx, request, ft.Suspension{}, "%s is shut off, so nothing would be suspended", name)
 	case a.isDryRun && len(command) > 0:
 		if err := checkWithDryRun(ctx, request); err != nil && !operation.IsBusy(err) { // A busy guest is not an error, because the real run waits for it.

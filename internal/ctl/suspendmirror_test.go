@@ -15,12 +15,13 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation/client"
 )
 
 func mirroredWeb(kind ft.Mechanism) *fake {
-	return &fake{Reported: ft.Status{Pairs: []ft.PairStatus{{Name: "web", Mechanism: kind}}}}
+	return &fake{Reported: overview.Status{Pairs: []overview.PairStatus{{Name: "web", Mechanism: kind}}}}
 }
 
 func suspendedWeb() *fake {
@@ -127,7 +128,7 @@ func TestBackupDoesNotWaitForItsCommand(t *testing.T) {
 		}
 		interrupt()
 	}()
-	c := &fake{Reported: ft.Status{Pairs: []ft.PairStatus{lineOf("my-vm", "my vm")}}}
+	c := &fake{Reported: overview.Status{Pairs: []overview.PairStatus{lineOf("my-vm", "my vm")}}}
 	got := ftctl(ctx, c, "suspend-mirror", "my vm", "--", "sh", "-c", `exec >&- 2>&-; trap '' TERM; : >"$0"; while [ -e "$0" ]; do sleep 0.1; done`, file)
 	if got.code != exit.Interrupted || len(suspensions(c)) != 1 || !strings.Contains(got.stderr, "is still running") || !strings.Contains(got.stderr, "ftctl suspend-mirror 'my vm' --end") {
 		t.Errorf("%+v, suspended for %v s", got, suspensions(c))

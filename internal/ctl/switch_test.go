@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -18,9 +19,11 @@ import (
 func TestSwitchWaitsForTheLeader(t *testing.T) {
 	for refusals, code := range map[int]int{0: 0, 5: 0, 1 << 20: exit.Refused} {
 		inTime(t, func(t *testing.T) {
-			half := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
+			half := func(h ft.HostID) *overview.InstanceStatus {
+				return &overview.InstanceStatus{Instance: ft.Instance{Host: h}}
+			}
 			f := &fake{FailoverViews: []wire.FailoverView{standing(ft.FailoverDone, "")}}
-			f.Reported.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}}}
+			f.Reported.Pairs = []overview.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []overview.InstanceStatus{*half("host-b")}}}
 			f.Before = agenttest.On(func(wire.FailoverRequest) error {
 				if len(agenttest.Sent[wire.FailoverRequest](f)) > refusals {
 					return nil
@@ -39,11 +42,11 @@ func TestSwitchWaitsForTheLeader(t *testing.T) {
 func TestSwitchOfAGuestOnSharedStorage(t *testing.T) {
 	for phase, code := range map[ft.MovePhase]int{ft.MoveDone: 0, ft.MoveFailed: exit.Failed} {
 		inTime(t, func(t *testing.T) {
-			half := func(h ft.HostID) *ft.InstanceStatus {
-				return &ft.InstanceStatus{Instance: ft.Instance{Host: h, Domain: "web"}}
+			half := func(h ft.HostID) *overview.InstanceStatus {
+				return &overview.InstanceStatus{Instance: ft.Instance{Host: h, Domain: "web"}}
 			}
-			f := &fake{Reported: ft.Status{Settled: true}, Protecting: wire.Protecting{Pair: "web", Host: "host-b", Kind: ft.MechanismMirror}}
-			f.Reported.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}, Protection: &ft.PairProtection{Shared: true}}}
+			f := &fake{Reported: overview.Status{Settled: true}, Protecting: wire.Protecting{Pair: "web", Host: "host-b", Kind: ft.MechanismMirror}}
+			f.Reported.Pairs = []overview.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []overview.InstanceStatus{*half("host-b")}, Protection: &ft.PairProtection{Shared: true}}}
 			f.Layout = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy(), Pairs: []ft.Pair{{
 				Name: "web", Mechanism: ft.MechanismMirror, Separation: ft.LevelPod, Primary: &ft.Instance{Domain: "web", Host: "host-a"}, Secondaries: []ft.Instance{{Domain: "web", Host: "host-b"}},
 			}}}
@@ -132,13 +135,13 @@ func TestSwitchOfAnApplicationsLeader(t *testing.T) {
 	} {
 		inTime(t, func(t *testing.T) {
 			s := numbered(2, 2, 0)
-			f := &fake{Layout: s, Reported: ft.Status{Settled: true}}
+			f := &fake{Layout: s, Reported: overview.Status{Settled: true}}
 			f.Leaving = ft.Plan{ID: "p-away", Moves: []ft.Move{{ID: 1, Pair: "host-1/plain", Domain: "plain", From: "host-1", To: "host-2", Unpaired: true}}}
 			f.Current = wire.RunView{Run: ft.Run{Plan: f.Leaving, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
 			f.Stream = streams([]wire.RunView{f.Current})
 			for _, name := range []string{"pg-1", "pg-2"} {
-				f.Reported.Pairs = append(f.Reported.Pairs, ft.PairStatus{
-					Name: name, Mechanism: ft.MechanismMirror, Primary: &ft.InstanceStatus{Instance: ft.Instance{Host: "host-1"}}, Secondaries: []ft.InstanceStatus{{Instance: ft.Instance{Host: "host-2"}}},
+				f.Reported.Pairs = append(f.Reported.Pairs, overview.PairStatus{
+					Name: name, Mechanism: ft.MechanismMirror, Primary: &overview.InstanceStatus{Instance: ft.Instance{Host: "host-1"}}, Secondaries: []overview.InstanceStatus{{Instance: ft.Instance{Host: "host-2"}}},
 				})
 			}
 			l := &led{fake: f, leads: map[string]int{"pg-1": tt.refusals}}
@@ -165,7 +168,7 @@ type copying struct {
 
 func (c *copying) running() bool { return time.Now().Before(c.until) }
 
-func (c *copying) showRun(s *ft.Status) {
+func (c *copying) showRun(s *overview.Status) {
 	s.Run = &ft.RunSummary{Plan: "p-copy", Outcome: ft.RunDone}
 	if c.running() {
 		s.Run.Outcome = ft.RunRunning
@@ -187,9 +190,11 @@ func TestSwitchWaitsForThePlan(t *testing.T) {
 	for _, refusal := range []string{"web cannot be switched: it is seeding, not protected", "plan p-copy is already running: 0 of 1 moves done"} {
 		for _, command := range []string{"switch web --yes", "drain host-1 --primaries --yes"} {
 			inTime(t, func(t *testing.T) {
-				half := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
+				half := func(h ft.HostID) *overview.InstanceStatus {
+					return &overview.InstanceStatus{Instance: ft.Instance{Host: h}}
+				}
 				f := &fake{Layout: numbered(2, 2, 0), FailoverViews: []wire.FailoverView{standing(ft.FailoverDone, "")}}
-				f.Reported.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-1"), Secondaries: []ft.InstanceStatus{*half("host-2")}}}
+				f.Reported.Pairs = []overview.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-1"), Secondaries: []overview.InstanceStatus{*half("host-2")}}}
 				c := &copying{f, refusal, time.Now().Add(3 * time.Hour)}
 				f.OnStatus = c.showRun
 				f.Stream = func(_ context.Context, each func(wire.RunView) error) error {
@@ -217,7 +222,7 @@ func TestAFailedSwitchSaysThatTheGuestIsUnprotected(t *testing.T) {
 		ft.ProtectionSeeding:     "web is unprotected now, until its replica is in sync",
 	} {
 		inTime(t, func(t *testing.T) {
-			c := &fake{Reported: ft.Status{Pairs: []ft.PairStatus{lineOf("web", "web")}}}
+			c := &fake{Reported: overview.Status{Pairs: []overview.PairStatus{lineOf("web", "web")}}}
 			c.FailoverViews = append(slices.Repeat([]wire.FailoverView{failed(ft.ProtectionProtected)}, 6), failed(then))
 			got := ftctl(t.Context(), c, "switch", "web", "--yes")
 			if got.code != exit.Failed || !strings.Contains(got.stderr, "web stays on host-a: no memory") || !strings.Contains(got.stderr, want) {
@@ -228,7 +233,7 @@ func TestAFailedSwitchSaysThatTheGuestIsUnprotected(t *testing.T) {
 }
 
 func TestTheDryRunOfASwitchRefusesAPausedGuest(t *testing.T) {
-	c := &fake{Reported: ft.Status{Pairs: []ft.PairStatus{lineOf("web", "web")}}}
+	c := &fake{Reported: overview.Status{Pairs: []overview.PairStatus{lineOf("web", "web")}}}
 	c.FailoverViews = []wire.FailoverView{{Record: ft.FailoverRecord{LastKnown: ft.LastKnownGuest{Host: "host-a", Stopped: ft.StopPaused}}}}
 	got := ftctl(t.Context(), c, "switch", "web", "--dry-run")
 	if got.code != exit.Refused || !strings.Contains(got.stderr, "web is paused on host-a") || strings.Contains(got.stdout+got.stderr, "moves") {

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/client"
@@ -84,7 +85,7 @@ func (a *app) testBootCommand() *cobra.Command {
 
 // run test-boots each replica of a guest in turn, and prints the results. An error for the first replica ends the command. For
 // later replicas, an error becomes that replica's result.
-func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairStatus) error {
+func (t *testBoot) run(ctx context.Context, cl Cluster, p overview.PairStatus) error {
 	name := p.Called()
 	if t.timeout < time.Second || t.timeout > wire.TestBootMax {
 		return exit.New(exit.Usage, fmt.Sprintf("--wait %v: want 1s to %v", t.timeout, wire.TestBootMax), "")
@@ -120,7 +121,7 @@ func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairStatus) error {
 
 // boot test-boots the replica on the given host, and saves the screenshot and the console output. An empty host means the
 // guest's only replica.
-func (t *testBoot) boot(ctx context.Context, cl Cluster, p ft.PairStatus, replica ft.HostID) (savedBoot, error) {
+func (t *testBoot) boot(ctx context.Context, cl Cluster, p overview.PairStatus, replica ft.HostID) (savedBoot, error) {
 	at := cmp.Or(replica, p.FirstSecondary().Host)
 	t.Say("%s boots a temporary guest from the replica of %s, without a network. %s is not affected.", at, p.Called(), p.Called())
 	if t.isDryRun {

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/plans"
@@ -77,7 +78,7 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, r *operation.Run, name 
 		return a.removeDeleted(ctx, cl, *g)
 	}
 	p, err := operation.Lookup(s, name)
-	hasStaleCopy := slices.ContainsFunc(s.StaleCopies, func(l ft.StaleCopy) bool { return l.Name == name })
+	hasStaleCopy := slices.ContainsFunc(s.StaleCopies, func(l overview.StaleCopy) bool { return l.Name == name })
 	if ft.CauseOf(err) == ft.CauseNoPair && hasStaleCopy { // The guest may be unknown only because its own host is offline.
 		err = nil
 	}
@@ -108,7 +109,7 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, r *operation.Run, name 
 }
 
 // previewUnprotect prints the result of a dry run of "ftctl unprotect".
-func (a *app) previewUnprotect(p ft.PairStatus, preview wire.Unprotected) error {
+func (a *app) previewUnprotect(p overview.PairStatus, preview wire.Unprotected) error {
 	then := "; the guest would keep running"
 	if preview.HostAway {
 		then = fmt.Sprintf(", when %s is online again", preview.Host)
@@ -152,17 +153,17 @@ func (a *app) unprotectAll(ctx context.Context, cl Cluster, r *operation.Run, ta
 
 // protectedOn returns the mirrored guests and COLO pairs, sorted by name. If target is not empty, it returns only those that
 // run on that host or in that fault domain.
-func protectedOn(s ft.Status, target string) ([]ft.PairStatus, error) {
-	var hosts []ft.HostStatus
+func protectedOn(s overview.Status, target string) ([]overview.PairStatus, error) {
+	var hosts []overview.HostStatus
 	if target != "" {
 		var err error
 		if hosts, err = hostsIn(s, target); err != nil {
 			return nil, exit.New(exit.Usage, "unprotect: "+err.Error(), "")
 		}
 	}
-	out := []ft.PairStatus{}
+	out := []overview.PairStatus{}
 	for _, pair := range ui.SortedPairs(s.Pairs) {
-		runsOn := func(h ft.HostStatus) bool { return pair.Primary != nil && pair.Primary.Host == h.Name }
+		runsOn := func(h overview.HostStatus) bool { return pair.Primary != nil && pair.Primary.Host == h.Name }
 		if pair.Mechanism.IsMirroredOrCOLO() && (target == "" || slices.ContainsFunc(hosts, runsOn)) {
 			out = append(out, pair)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -29,13 +30,15 @@ func TestUnprotectAll(t *testing.T) {
 	cluster := func() *ending {
 		e := &ending{fake: &fake{}}
 		for _, h := range []ft.HostID{"h1", "h2"} {
-			e.Reported.Hosts = append(e.Reported.Hosts, ft.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: "r" + string(h[1:])}}})
+			e.Reported.Hosts = append(e.Reported.Hosts, overview.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: "r" + string(h[1:])}}})
 		}
-		half := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
-		e.Reported.Pairs = []ft.PairStatus{
-			{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("h1"), Secondaries: []ft.InstanceStatus{*half("h2")}},
-			{Name: "db", Mechanism: ft.MechanismReplicated, Primary: half("h1"), Secondaries: []ft.InstanceStatus{*half("h2")}},
-			{Name: "app", Mechanism: ft.MechanismCOLO, Primary: half("h2"), Secondaries: []ft.InstanceStatus{*half("h1")}},
+		half := func(h ft.HostID) *overview.InstanceStatus {
+			return &overview.InstanceStatus{Instance: ft.Instance{Host: h}}
+		}
+		e.Reported.Pairs = []overview.PairStatus{
+			{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("h1"), Secondaries: []overview.InstanceStatus{*half("h2")}},
+			{Name: "db", Mechanism: ft.MechanismReplicated, Primary: half("h1"), Secondaries: []overview.InstanceStatus{*half("h2")}},
+			{Name: "app", Mechanism: ft.MechanismCOLO, Primary: half("h2"), Secondaries: []overview.InstanceStatus{*half("h1")}},
 		}
 		return e
 	}

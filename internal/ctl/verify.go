@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/disk"
@@ -108,8 +109,8 @@ func (v *verify) run(ctx context.Context, cl Cluster, args []string) error {
 
 // pairs returns the named guest or, with --all, every mirrored guest that has a replica of its disks. With --stop, it returns
 // only guests that are being verified.
-func (v *verify) pairs(s ft.Status, args []string) ([]ft.PairStatus, error) {
-	pairs := slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.PairStatus) bool {
+func (v *verify) pairs(s overview.Status, args []string) ([]overview.PairStatus, error) {
+	pairs := slices.DeleteFunc(slices.Clone(s.Pairs), func(p overview.PairStatus) bool {
 		return !p.Mechanism.Has(ft.DiskReplica) || p.Protection == nil || p.Protection.Shared
 	})
 	if !v.all {
@@ -117,7 +118,7 @@ func (v *verify) pairs(s ft.Status, args []string) ([]ft.PairStatus, error) {
 		if err != nil {
 			return nil, err
 		}
-		pairs = []ft.PairStatus{*p}
+		pairs = []overview.PairStatus{*p}
 	}
-	return slices.DeleteFunc(pairs, func(p ft.PairStatus) bool { return v.stop && !disk.IsBeingVerified(p) }), nil
+	return slices.DeleteFunc(pairs, func(p overview.PairStatus) bool { return v.stop && !disk.IsBeingVerified(p) }), nil
 }

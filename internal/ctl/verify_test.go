@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/agent/agenttest"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -28,11 +29,11 @@ type proving struct {
 func newProving() *proving {
 	c := &proving{fake: &fake{}, begun: map[string]time.Time{}}
 	for _, g := range [][3]ft.HostID{{"db", "a", "b"}, {"mail", "d", "e"}, {"web", "b", "c"}} {
-		on := func(h ft.HostID) *ft.InstanceStatus {
-			return &ft.InstanceStatus{Instance: ft.Instance{Domain: string(g[0]), Host: h}}
+		on := func(h ft.HostID) *overview.InstanceStatus {
+			return &overview.InstanceStatus{Instance: ft.Instance{Domain: string(g[0]), Host: h}}
 		}
-		c.Reported.Pairs = append(c.Reported.Pairs, ft.PairStatus{
-			Name: string(g[0]), Mechanism: ft.MechanismMirror, Primary: on(g[1]), Secondaries: []ft.InstanceStatus{*on(g[2])}, Protection: &ft.PairProtection{State: ft.ProtectionProtected},
+		c.Reported.Pairs = append(c.Reported.Pairs, overview.PairStatus{
+			Name: string(g[0]), Mechanism: ft.MechanismMirror, Primary: on(g[1]), Secondaries: []overview.InstanceStatus{*on(g[2])}, Protection: &ft.PairProtection{State: ft.ProtectionProtected},
 		})
 	}
 	return c
@@ -43,7 +44,7 @@ func (c *proving) Verify(_ context.Context, r wire.VerifyRequest) (ft.Verificati
 	return ft.Verification{Began: time.Now()}, nil
 }
 
-func (c *proving) Status(context.Context) (ft.Status, error) {
+func (c *proving) Status(context.Context) (overview.Status, error) {
 	for _, p := range c.Reported.Pairs {
 		began, is := c.begun[p.Name]
 		if !is {
@@ -121,7 +122,7 @@ func TestEveryReplicaIsProved(t *testing.T) {
 	for _, command := range []string{"verify web", "test-boot web"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newProving()
-			c.Reported.Pairs[2].Secondaries = append(c.Reported.Pairs[2].Secondaries, ft.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: "e"}})
+			c.Reported.Pairs[2].Secondaries = append(c.Reported.Pairs[2].Secondaries, overview.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: "e"}})
 			c.booted = wire.TestBoot{Pair: "web", Result: wire.TestBootAnswered}
 			got := ftctl(t.Context(), c, strings.Fields(command)...)
 			if got.code != exit.Done || !slices.Equal(c.asked[max(0, len(c.asked)-2):], []ft.HostID{"c", "e"}) { // a dry run may come first

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -39,7 +40,7 @@ func TestTheStatusNamesDeadVoters(t *testing.T) {
 	s := numbered(3, 3, 0)
 	s.Hosts[2].State = ft.StateDead
 	c := &fake{Reported: fdmatrix.Status(s), Layout: s}
-	c.Reported.Failover = &ft.FailoverTerms{Voters: []ft.HostID{"host-1", "host-2", "host-3"}}
+	c.Reported.Failover = &overview.FailoverTerms{Voters: []ft.HostID{"host-1", "host-2", "host-3"}}
 	const want = "VOTERS  2 of 3 are up, and a failover needs 2; dead: host-3"
 	if got := ftctl(t.Context(), c, "status"); !strings.Contains(got.stdout, want) {
 		t.Errorf("got %+v, want %q", got, want)

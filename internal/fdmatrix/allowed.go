@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -50,5 +50,5 @@ func (t *Table) disallowedProblem(p int) problem {
 	}
 	const outside = "outside its allowed hosts"
 	full := strings.Join(places, " and ") + ", " + outside
-	return problem{full, ft.ShortReason{Brief: full, Common: "a copy is " + outside}}
+	return problem{full, overview.ShortReason{Brief: full, Common: "a copy is " + outside}}
 }

@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/snapshot"
 )
 
@@ -148,28 +149,28 @@ func TestStatus(t *testing.T) {
 		{Name: "m", Primary: &ft.Instance{Domain: "m", Host: "h1"}},
 	}
 	got := fdmatrix.Status(s)
-	wantMatrix := ft.StatusMatrix{
+	wantMatrix := overview.StatusMatrix{
 		Domains: []ft.Domain{"dc1/p1/r1", "dc1/p1/r2", "dc1/p2/r1", "dc2"},
 		Cells:   [][]int{{0, 1, 0, 0}, {0, 0, 0, 0}, {0, 0, 0, 0}, {0, 0, 0, 0}},
 	}
 	if d := cmp.Diff(wantMatrix, got.Matrix); d != "" {
 		t.Errorf("matrix (-want +got):\n%s", d)
 	}
-	wantPairs := []ft.PairStatus{
+	wantPairs := []overview.PairStatus{
 		{
-			Name: "a", Primary: &ft.InstanceStatus{Instance: ft.Instance{Domain: "a", Host: "h5"}, FaultDomain: "dc2"},
-			Secondaries: []ft.InstanceStatus{{Instance: ft.Instance{Domain: "a", Host: "h6"}}}, Status: ft.PairUnknown, Reason: "host h6 has no rack label and none above it",
-			Short: &ft.ShortReason{Brief: "h6 has no rack label and none above it", Common: "a host has no rack label and none above it"},
+			Name: "a", Primary: &overview.InstanceStatus{Instance: ft.Instance{Domain: "a", Host: "h5"}, FaultDomain: "dc2"},
+			Secondaries: []overview.InstanceStatus{{Instance: ft.Instance{Domain: "a", Host: "h6"}}}, Status: ft.PairUnknown, Reason: "host h6 has no rack label and none above it",
+			Short: &overview.ShortReason{Brief: "h6 has no rack label and none above it", Common: "a host has no rack label and none above it"},
 		},
 		{
-			Name: "m", Primary: &ft.InstanceStatus{Instance: ft.Instance{Domain: "m", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
+			Name: "m", Primary: &overview.InstanceStatus{Instance: ft.Instance{Domain: "m", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
 			Status: ft.PairUnprotected, Reason: "it has no secondary",
 		},
 		{
-			Name: "z", Primary: &ft.InstanceStatus{Instance: ft.Instance{Domain: "z", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
-			Secondaries: []ft.InstanceStatus{{Instance: ft.Instance{Domain: "z", Host: "h3"}, FaultDomain: "dc1/p1/r2"}},
+			Name: "z", Primary: &overview.InstanceStatus{Instance: ft.Instance{Domain: "z", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
+			Secondaries: []overview.InstanceStatus{{Instance: ft.Instance{Domain: "z", Host: "h3"}, FaultDomain: "dc1/p1/r2"}},
 			Status:      ft.PairNonCompliant, Reason: "both instances in pod dc1/p1; the pair itself requires separation by pod",
-			Short: &ft.ShortReason{
+			Short: &overview.ShortReason{
 				Brief: "both instances in pod dc1/p1; the pair itself requires separation by pod", Common: "both instances in one pod; the pair itself requires separation by pod", Shared: "dc1/p1",
 			},
 		},

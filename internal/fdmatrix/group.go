@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Groups evaluates groups of guests. A group is a list of guests, such as the members of an etcd cluster, of which at least
@@ -120,8 +121,8 @@ func (x *Groups) MemberHosts(g *ft.Group) []int {
 
 // Losses returns, for each fault domain that contains one of memberHosts, how many members the loss of that domain would take down.
 // The result is sorted by domain. A host that belongs to no single domain counts as a domain of its own.
-func (x *Groups) Losses(g *ft.Group, memberHosts []int) []ft.GroupLoss {
-	out, kinds := []ft.GroupLoss{}, x.kindsFor(g)
+func (x *Groups) Losses(g *ft.Group, memberHosts []int) []overview.GroupLoss {
+	out, kinds := []overview.GroupLoss{}, x.kindsFor(g)
 	for i := range kinds {
 		k, takes := &kinds[i], map[int]int{}
 		for _, h := range memberHosts {
@@ -129,7 +130,7 @@ func (x *Groups) Losses(g *ft.Group, memberHosts []int) []ft.GroupLoss {
 		}
 		for _, h := range memberHosts {
 			d := k.domainOf[h]
-			loss := ft.GroupLoss{Domain: "host=" + string(x.table.Snapshot.Hosts[h].Name), Takes: takes[d], Leaves: len(memberHosts) - takes[d]}
+			loss := overview.GroupLoss{Domain: "host=" + string(x.table.Snapshot.Hosts[h].Name), Takes: takes[d], Leaves: len(memberHosts) - takes[d]}
 			if d < len(k.domains) {
 				loss.Domain = k.name + "=" + string(k.domains[d])
 			}
@@ -138,14 +139,14 @@ func (x *Groups) Losses(g *ft.Group, memberHosts []int) []ft.GroupLoss {
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b ft.GroupLoss) int { return strings.Compare(a.Domain, b.Domain) })
+	slices.SortFunc(out, func(a, b overview.GroupLoss) int { return strings.Compare(a.Domain, b.Domain) })
 	return out
 }
 
 // Worst returns the loss that takes the most members, or nil if there are no losses. Ties go to the first domain in natural
 // order.
-func Worst(all []ft.GroupLoss) *ft.GroupLoss {
-	var worst *ft.GroupLoss
+func Worst(all []overview.GroupLoss) *overview.GroupLoss {
+	var worst *overview.GroupLoss
 	for i := range all {
 		if worst == nil || cmp.Or(cmp.Compare(worst.Takes, all[i].Takes), text.CompareNatural(all[i].Domain, worst.Domain)) < 0 {
 			worst = &all[i]
@@ -155,14 +156,14 @@ func Worst(all []ft.GroupLoss) *ft.GroupLoss {
 }
 
 // Judge returns the status of a group.
-func (x *Groups) Judge(g *ft.Group) ft.GroupStatus {
+func (x *Groups) Judge(g *ft.Group) overview.GroupStatus {
 	hostOf := x.MemberHosts(g)
 	runningOn := slices.DeleteFunc(slices.Clone(hostOf), func(h int) bool { return h < 0 })
-	out := ft.GroupStatus{Name: g.Name, Keep: g.Keep, Running: len(runningOn), Losses: x.Losses(g, runningOn), SeparateBy: g.SeparateBy, Members: make([]ft.GroupMemberStatus, len(g.Members))}
+	out := overview.GroupStatus{Name: g.Name, Keep: g.Keep, Running: len(runningOn), Losses: x.Losses(g, runningOn), SeparateBy: g.SeparateBy, Members: make([]overview.GroupMemberStatus, len(g.Members))}
 	var down []string
 	for i := range g.Members {
 		m := &g.Members[i]
-		status := ft.GroupMemberStatus{InstanceStatus: ft.InstanceStatus{Instance: m.Instance}, Runs: hostOf[i] >= 0, Pinned: m.Pinned, Pair: m.Pair}
+		status := overview.GroupMemberStatus{InstanceStatus: overview.InstanceStatus{Instance: m.Instance}, Runs: hostOf[i] >= 0, Pinned: m.Pinned, Pair: m.Pair}
 		if h, known := x.hostIndex[m.Host]; known {
 			status.FaultDomain = x.table.Policy().Name(h)
 		}
@@ -189,7 +190,7 @@ func (x *Groups) Judge(g *ft.Group) ft.GroupStatus {
 
 // lossText returns a text such as "2 of 3 in rack r1: losing it loses the majority". The planner quotes a group's status in the
 // reasons of moves, so changing the wording changes plan IDs.
-func lossText(g *ft.Group, loss *ft.GroupLoss) string {
+func lossText(g *ft.Group, loss *overview.GroupLoss) string {
 	in := "in "
 	if strings.HasPrefix(loss.Domain, "host=") {
 		in = "on "
@@ -199,7 +200,7 @@ func lossText(g *ft.Group, loss *ft.GroupLoss) string {
 
 // LossAt describes what the loss of a fault domain does to a group. The caller supplies the words for the place, such as
 // "there" or "in rack r1".
-func LossAt(g *ft.Group, loss *ft.GroupLoss, place string) string {
+func LossAt(g *ft.Group, loss *overview.GroupLoss, place string) string {
 	text := fmt.Sprintf("%d of %d %s: losing it ", loss.Takes, len(g.Members), place)
 	if g.Keep == ft.Majority(len(g.Members)) {
 		return text + "loses the majority"

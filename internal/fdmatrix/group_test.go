@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // groupTable returns the table of a cluster. Hosts are given as "a rack=r1 power=A" or "c dead
@@ -102,7 +103,7 @@ func TestJudge(t *testing.T) {
 func TestLossesOfAGroup(t *testing.T) {
 	x := fdmatrix.NewGroups(groupTable(t, []string{"power"}, "a rack=r1 power=A", "b rack=r1 power=B", "c rack=r2 power=A,B"))
 	got := x.Judge(groupOf(2, "a", "b", "c")).Losses
-	want := []ft.GroupLoss{{Domain: "host=c", Takes: 1, Leaves: 2}, {Domain: "power=A", Takes: 1, Leaves: 2}, {Domain: "power=B", Takes: 1, Leaves: 2}, {Domain: "rack=r1", Takes: 2, Leaves: 1}, {Domain: "rack=r2", Takes: 1, Leaves: 2}}
+	want := []overview.GroupLoss{{Domain: "host=c", Takes: 1, Leaves: 2}, {Domain: "power=A", Takes: 1, Leaves: 2}, {Domain: "power=B", Takes: 1, Leaves: 2}, {Domain: "rack=r1", Takes: 2, Leaves: 1}, {Domain: "rack=r2", Takes: 1, Leaves: 2}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}

@@ -1,6 +1,9 @@
 package fdmatrix
 
-import "ftagent/internal/ft"
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
+)
 
 // Table is the evaluation of a cluster snapshot. It has one row for each pair (a protected guest with its primary and its
 // secondary), plus the fault domains of the hosts and the broken placement rules. The patent application calls it the
@@ -29,7 +32,7 @@ type Row struct {
 	// Status is the final status. A pair is compliant only if its instances run on hosts that are not dead, in different fault
 	// domains, on allowed hosts, and no placement rule is broken.
 	Status ft.PairCompliance
-	Lost   ft.Lost // which instances are on dead hosts
+	Lost   overview.Lost // which instances are on dead hosts
 }
 
 // Build builds the table for a valid snapshot. An instance on a host that is not in the snapshot counts as missing. The results
@@ -101,19 +104,19 @@ func (t *Table) placementStatus(pair *ft.Pair, row Row) ft.PairCompliance {
 
 // lostInstances returns which instances are on dead hosts. They may still be running, because a dead host cannot be distinguished from a
 // partitioned one. A pair counts as lost if no host reports it but an unreachable host may have it (unseen).
-func (t *Table) lostInstances(row Row, unseen bool) ft.Lost {
+func (t *Table) lostInstances(row Row, unseen bool) overview.Lost {
 	dead := func(h int) bool { return h >= 0 && t.Snapshot.Hosts[h].State == ft.StateDead }
 	switch primary, secondary := dead(row.Primary), dead(row.Secondary); {
 	case row.Primary < 0 && row.Secondary < 0 && unseen:
-		return ft.LostBoth
+		return overview.LostBoth
 	case primary && (secondary || row.Secondary < 0), secondary && row.Primary < 0:
-		return ft.LostBoth
+		return overview.LostBoth
 	case primary:
-		return ft.LostPrimary
+		return overview.LostPrimary
 	case secondary:
-		return ft.LostSecondary
+		return overview.LostSecondary
 	}
-	return ft.LostNothing
+	return overview.LostNothing
 }
 
 // status computes Row.Status from the pair's placement, its dead hosts and the placement rules.
@@ -121,7 +124,7 @@ func (t *Table) status(p int) ft.PairCompliance {
 	switch row := t.Rows[p]; {
 	// A conflict takes precedence over everything else.
 	case row.Placed == ft.PairConflict:
-	case row.Lost != ft.LostNothing:
+	case row.Lost != overview.LostNothing:
 		return ft.PairUnknown
 	case row.Placed == ft.PairCompliant && t.hasDisallowedCopy(p):
 		return ft.PairNonCompliant
@@ -159,8 +162,8 @@ func (t *Table) Compliance() ft.Compliance {
 }
 
 // Losses counts the dead hosts, and the pairs that have lost one or both instances with them.
-func (t *Table) Losses() ft.Losses {
-	var l ft.Losses
+func (t *Table) Losses() overview.Losses {
+	var l overview.Losses
 	for h := range t.Snapshot.Hosts {
 		if t.Snapshot.Hosts[h].State == ft.StateDead {
 			l.DeadHosts++
@@ -168,11 +171,11 @@ func (t *Table) Losses() ft.Losses {
 	}
 	for _, row := range t.Rows {
 		switch row.Lost {
-		case ft.LostPrimary, ft.LostSecondary:
+		case overview.LostPrimary, overview.LostSecondary:
 			l.OneInstance++
-		case ft.LostBoth:
+		case overview.LostBoth:
 			l.Whole++
-		case ft.LostNothing:
+		case overview.LostNothing:
 		}
 	}
 	return l

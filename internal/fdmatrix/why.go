@@ -5,23 +5,24 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
-// problem describes what is wrong with a pair, in the three lengths that ft.PairStatus has: full, brief, and common to many
+// problem describes what is wrong with a pair, in the three lengths that overview.PairStatus has: full, brief, and common to many
 // pairs.
 type problem struct {
 	full string
-	ft.ShortReason
+	overview.ShortReason
 }
 
 // plainProblem returns a problem that has no shorter form.
 func plainProblem(text string) problem {
-	return problem{text, ft.ShortReason{Brief: text, Common: text}}
+	return problem{text, overview.ShortReason{Brief: text, Common: text}}
 }
 
 func (a problem) and(b problem) problem {
-	return problem{joined(a.full, b.full), ft.ShortReason{Brief: joined(a.Brief, b.Brief), Common: joined(a.Common, b.Common), Shared: a.Shared}}
+	return problem{joined(a.full, b.full), overview.ShortReason{Brief: joined(a.Brief, b.Brief), Common: joined(a.Common, b.Common), Shared: a.Shared}}
 }
 
 func joined(a, b string) string {
@@ -109,7 +110,7 @@ func (t *Table) unlabelledProblem(row Row, host int, label string) problem {
 
 func noLabel(h ft.HostID, label string) problem {
 	brief := fmt.Sprintf("%s has no %s", h, label)
-	return problem{"host " + brief, ft.ShortReason{Brief: brief, Common: "a host has no " + label}}
+	return problem{"host " + brief, overview.ShortReason{Brief: brief, Common: "a host has no " + label}}
 }
 
 // unreachableProblem describes the instances of pair p that are on hosts that are not alive.
@@ -127,7 +128,7 @@ func (t *Table) unreachableProblem(p int) problem {
 	}
 	switch {
 	// At most one instance is on a dead host. The loops below describe it.
-	case row.Lost != ft.LostBoth || row.Primary < 0 || row.Secondary < 0:
+	case row.Lost != overview.LostBoth || row.Primary < 0 || row.Secondary < 0:
 	case row.Primary == row.Secondary:
 		return describe(fmt.Sprintf("%s, which hosts %s,", hosts[row.Primary].Name, phrase.Both(kind)), "their host", "is dead")
 	default:

@@ -108,6 +108,3 @@ func NotAllowedFault(guest string, host HostID) *Fault {
 		Hint: "run ftctl rebalance to move its replica to an allowed host",
 	}
 }
-
-// Disallows reports whether the guest, or one of its replicas, is on the given host although that host is not allowed.
-func (p *PairStatus) Disallows(host HostID) bool { return slices.Contains(p.DisallowedHosts, host) }

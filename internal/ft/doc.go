@@ -1,5 +1,6 @@
 // Package ft defines the data model of the cluster: hosts, guests, pairs, fault domains, snapshots, plans and orders, with
-// their validation and sorting. DESIGN.md describes the states of a protected guest.
+// their validation and sorting. DESIGN.md describes the states of a protected guest. The status that the leader publishes is in
+// package overview.
 //
 // A pair is a protected workload with a primary and a secondary, which are called its instances. For a mirrored guest, the
 // primary is the guest itself and each secondary is a replica; it is called a pair even if it has several replicas. A COLO pair
@@ -9,7 +10,7 @@
 // voters replicate with Raft.
 //
 // JSON keys are a released format, so they keep their original names even where the Go field has a different one. The main
-// cases are:
+// cases, here and in package overview, are:
 //
 //	JSON key         Go field                   Meaning
 //	`fate`           Impact                     what a failure would do to a guest

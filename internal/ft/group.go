@@ -94,11 +94,11 @@ func (m *GroupMember) MoveMiB() int64 { return m.Demand.MemoryMiB + 1024*m.CopyG
 
 // Key returns the name that plans use for the member with index i. It never equals the name of a pair.
 func (g *Group) Key(i int) string {
-	return memberKey(g.Name, g.Members, i, func(m GroupMember) string { return m.Domain })
+	return MemberKey(g.Name, g.Members, i, func(m GroupMember) string { return m.Domain })
 }
 
-// memberKey returns GROUP/NAME for the member with index i, and appends the member's number if its name is not unique.
-func memberKey[M any](group string, members []M, i int, name func(M) string) string {
+// MemberKey returns GROUP/NAME for the member with index i, and appends the member's number if its name is not unique.
+func MemberKey[M any](group string, members []M, i int, name func(M) string) string {
 	memberName := name(members[i])
 	for j := range members {
 		if j != i && name(members[j]) == memberName { // two members on different hosts have the same name
@@ -144,44 +144,6 @@ type GroupSet struct {
 	Pinned  []string `json:"pinned,omitempty"` // the members that must not be moved
 	// The level and other labels that define the group's fault domains, overriding the policy.
 	SeparateBy SeparateBy `json:"separate_by,omitempty"`
-}
-
-// GroupStatus is one group in the output of `ftctl group list`.
-type GroupStatus struct {
-	Name    string              `json:"name"`    // the group's name
-	Keep    int                 `json:"keep"`    // members that must survive the loss of any one fault domain
-	Members []GroupMemberStatus `json:"members"` // its guests, by name
-	Running int                 `json:"running"` // number of members that are running
-	// `compliant`: enough members survive the loss of any one fault domain; `non-compliant`: the loss of some fault domain
-	// would stop too many; `unprotected`: fewer members are running than must survive; `unknown`: a label is missing.
-	Status PairCompliance `json:"status"`
-	Reason string         `json:"reason"` // Reason explains the status in a sentence. It is empty if nothing is wrong.
-	// Losses shows the effect of losing each fault domain that contains a member. The fault domains are those of the policy's
-	// level and other labels, unless the group has its own `separate_by`.
-	Losses []GroupLoss `json:"losses"`
-	// The level and other labels that define the group's fault domains, overriding the policy.
-	SeparateBy SeparateBy `json:"separate_by,omitempty"`
-}
-
-// Key returns the name of a member in plans, like Group.Key.
-func (g *GroupStatus) Key(i int) string {
-	return memberKey(g.Name, g.Members, i, func(m GroupMemberStatus) string { return m.Domain })
-}
-
-// GroupMemberStatus is a member with its fault domain.
-type GroupMemberStatus struct {
-	InstanceStatus
-	Runs   bool   `json:"runs"`             // the member is running on a host that is not dead
-	Why    string `json:"why,omitempty"`    // why the member is not running
-	Pinned bool   `json:"pinned,omitempty"` // the member must not be moved
-	Pair   string `json:"pair,omitempty"`   // the pair of which the member is an instance, if any
-}
-
-// GroupLoss is the effect of losing a fault domain on a group.
-type GroupLoss struct {
-	Domain string `json:"domain"` // the fault domain, such as rack=r1
-	Takes  int    `json:"takes"`  // the number of members running in the fault domain
-	Leaves int    `json:"leaves"` // the number of members running elsewhere
 }
 
 // validateGroups returns the first error in the groups. The keys of hosts are the known hosts.

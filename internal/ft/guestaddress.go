@@ -9,21 +9,9 @@ import (
 // protection, the leader's automatic moves and the warnings of ftctl all use it, so that they cannot disagree.
 type GuestAddress struct {
 	NoClients     bool          // the owner has stated that no client needs the address, so nothing else matters
-	LocalNetworks []string      // as in GuestStatus
+	LocalNetworks []string      // as in overview.GuestStatus
 	Hosts         []HostID      // the guest's host, and then the hosts of its current replicas
 	Hooks         []AddressHook // the address hooks on those hosts
-}
-
-// Address returns the facts about the guest's address.
-func (g *GuestStatus) Address() GuestAddress {
-	a := GuestAddress{NoClients: g.NoClients, LocalNetworks: g.LocalNetworks, Hosts: []HostID{g.Host}, Hooks: g.AddressHooks}
-	for _, r := range g.Replicas {
-		a.Hosts = append(a.Hosts, r.Host)
-	}
-	if g.Replica != "" && len(g.Replicas) == 0 {
-		a.Hosts = append(a.Hosts, g.Replica)
-	}
-	return a
 }
 
 // HookOn returns the guest's address hook on a host, or nil if none is known there.

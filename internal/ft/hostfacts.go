@@ -1,7 +1,7 @@
 package ft
 
 // HostFacts is information that a host reports about itself for operators and their tools. The leader copies it unchanged from
-// the host's Report to its HostStatus. Every field needs omitempty.
+// the host's Report to its overview.HostStatus. Every field needs omitempty.
 type HostFacts struct {
 	// Driver is how the host's agent talks to libvirt: rpc or native, or none for a witness. Omitted if unknown, as in a
 	// snapshot.

@@ -54,8 +54,15 @@ const (
 	stepParts = "operation/plans operation/replicas operation/notes operation/forecast"
 )
 
+// belowStatus are the packages that store or change the state of hosts and guests. None reads what operators are shown.
+const belowStatus = `ft/ledger ft/ownership ft/resync machine/... hostinfo relay/... gossip livemigrate
+	host host/protect/... host/gate host/lease host/syncrep host/worker host/metadata host/copystate`
+
 // forbidden are the imports that the layers would allow, but the design does not.
 var forbidden = []struct{ from, to, why string }{
+	{"ft", "ft/...", "the data model knows none of the packages that are built on it"},
+	{"ft/overview", "ft/ledger ft/ownership ft/wire leader/... planner fdmatrix", "the status does not know how it is computed or sent"},
+	{belowStatus, "ft/overview", "only the leader and its clients know the status"},
 	{"host/... livemigrate", "leader/... planner fdmatrix", "a host does not decide for the cluster"},
 	{"ctl/... cmd/ftctl", "host/... machine/... hostinfo livemigrate leader/control/... agent", "ftctl only asks an agent"},
 	{"agent/...", "ctl/...", "the daemon is no client of itself"},
@@ -205,6 +212,10 @@ func TestWrongImportsAreFound(t *testing.T) {
 		"agent":          "net/http",
 		"ctl/backup":     "ftagent/internal/operation/engine",
 		"operation/move": "ftagent/internal/base/clock",
+
+		"ft":          "ftagent/internal/ft/overview",
+		"ft/overview": "ftagent/internal/ft/wire",
+		"host/gate":   "ftagent/internal/ft/overview",
 
 		"machine/virtxml/editor":    "os",
 		"machine/virtxml/diskxml":   "github.com/digitalocean/go-libvirt",

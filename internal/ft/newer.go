@@ -70,9 +70,6 @@ func (s *HostState) UnmarshalJSON(b []byte) error {
 	return enum.Decode(hostStateNames, b, s, StateSuspect)
 }
 
-// UnmarshalJSON reads an unknown value, from a newer version, as LostNothing.
-func (l *Lost) UnmarshalJSON(b []byte) error { return enum.Decode(lostNames, b, l, LostNothing) }
-
 // UnmarshalJSON reads an unknown value, from a newer version, as MechanismUnknown.
 func (m *Mechanism) UnmarshalJSON(b []byte) error {
 	return enum.Decode(mechanismNames, b, m, MechanismUnknown)

@@ -10,6 +10,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
+	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
 )
 
@@ -45,8 +47,8 @@ func TestNewerVersionsAreRead(t *testing.T) {
 		ledger.Ledger{},
 		// Answers to ftctl.
 		ft.Fault{},
-		ft.Status{},
-		ft.Snapshot{},
+		overview.Status{},
+		snapshot.Dump{},
 		ft.Plan{},
 		wire.PlanList{},
 		ft.StoredPlan{},

@@ -79,15 +79,6 @@ func (s Snapshot) changeOff(change func(*Pair)) Snapshot {
 	return s
 }
 
-// MovablePrimary returns the location of a guest that can be moved, whether it is running or shut off. It returns nil for any
-// other guest.
-func (p *PairStatus) MovablePrimary() *InstanceStatus {
-	if p.Off != nil {
-		return p.Off
-	}
-	return p.Primary
-}
-
 // KeepsSavedMemory returns the refusal to move a guest whose memory was saved with virsh managedsave.
 func KeepsSavedMemory(guest string, at HostID) *Refusal {
 	return &Refusal{

@@ -10,13 +10,11 @@ import (
 )
 
 // In memory, the secondaries of a pair are one list. JSON has the first of them under the key `secondary`, and the rest under
-// `others`. Only this file knows that form. Its types repeat the fields that precede those keys, so that the keys keep their order.
+// `others`. Only this file and overview/pairjson.go know that form. Their types repeat the fields that precede those keys, so
+// that the keys keep their order.
 
-// pairFields and pairStatusFields have the fields of Pair and PairStatus without their JSON methods.
-type (
-	pairFields       Pair
-	pairStatusFields PairStatus
-)
+// pairFields has the fields of Pair without its JSON methods.
+type pairFields Pair
 
 // pairJSON is the JSON form of a Pair.
 type pairJSON struct {
@@ -33,7 +31,7 @@ type pairJSON struct {
 
 func (p Pair) toJSON() pairJSON {
 	j := pairJSON{Name: p.Name, Mechanism: p.Mechanism, Primary: p.Primary, Off: p.Off, pairFields: pairFields(p)}
-	j.Secondary, j.Others = splitSecondaries(p.Secondaries)
+	j.Secondary, j.Others = SplitSecondaries(p.Secondaries)
 	return j
 }
 
@@ -43,12 +41,12 @@ func (j *pairJSON) toPair() Pair {
 	p.Mechanism = j.Mechanism
 	p.Primary = j.Primary
 	p.Off = j.Off
-	p.Secondaries = joinSecondaries(j.Secondary, j.Others)
+	p.Secondaries = JoinSecondaries(j.Secondary, j.Others)
 	return p
 }
 
 // MarshalJSON writes the pair's JSON form.
-func (p Pair) MarshalJSON() ([]byte, error) { return marshalUnescaped(p.toJSON()) }
+func (p Pair) MarshalJSON() ([]byte, error) { return MarshalUnescaped(p.toJSON()) }
 
 // UnmarshalJSON reads the pair's JSON form.
 func (p *Pair) UnmarshalJSON(b []byte) error {
@@ -72,46 +70,16 @@ func (p *Pair) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	return nil
 }
 
-// pairStatusJSON is the JSON form of a PairStatus.
-type pairStatusJSON struct {
-	Name      string          `json:"name"`
-	Mechanism Mechanism       `json:"mechanism"`
-	Primary   *InstanceStatus `json:"primary"`
-	Secondary *InstanceStatus `json:"secondary"` // the instance that can take over, or null if there is none
-	// The additional replicas of a mirrored guest. Omitted if there are none.
-	Others []InstanceStatus `json:"others,omitempty"`
-	pairStatusFields
-}
-
-// MarshalJSON writes the JSON form of the pair's status.
-func (l PairStatus) MarshalJSON() ([]byte, error) {
-	j := pairStatusJSON{Name: l.Name, Mechanism: l.Mechanism, Primary: l.Primary, pairStatusFields: pairStatusFields(l)}
-	j.Secondary, j.Others = splitSecondaries(l.Secondaries)
-	return marshalUnescaped(j)
-}
-
-// UnmarshalJSON reads the JSON form of a pair's status.
-func (l *PairStatus) UnmarshalJSON(b []byte) error {
-	var j pairStatusJSON
-	err := json.Unmarshal(b, &j)
-	*l = PairStatus(j.pairStatusFields)
-	l.Name = j.Name
-	l.Mechanism = j.Mechanism
-	l.Primary = j.Primary
-	l.Secondaries = joinSecondaries(j.Secondary, j.Others)
-	return err
-}
-
-// splitSecondaries returns the values of the keys `secondary` and `others`.
-func splitSecondaries[T any](all []T) (first *T, others []T) {
+// SplitSecondaries returns the values of the keys `secondary` and `others`.
+func SplitSecondaries[T any](all []T) (first *T, others []T) {
 	if len(all) == 0 {
 		return nil, nil
 	}
 	return &all[0], all[1:]
 }
 
-// joinSecondaries is the inverse of splitSecondaries.
-func joinSecondaries[T any](first *T, others []T) (all []T) {
+// JoinSecondaries is the inverse of SplitSecondaries.
+func JoinSecondaries[T any](first *T, others []T) (all []T) {
 	if first != nil {
 		all = append(all, *first)
 	}
@@ -126,9 +94,9 @@ func secondaryPath(i int) string {
 	return fmt.Sprintf("others[%d]", i-1)
 }
 
-// marshalUnescaped is like json.Marshal, but leaves <, > and & as they are. The encoder that calls a MarshalJSON method escapes
+// MarshalUnescaped is like json.Marshal, but leaves <, > and & as they are. The encoder that calls a MarshalJSON method escapes
 // them if it is set to, but cannot undo an escape.
-func marshalUnescaped(v any) ([]byte, error) {
+func MarshalUnescaped(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/snapshot"
 )
 
@@ -46,9 +47,9 @@ func TestSecondariesInJSON(t *testing.T) {
 	checkJSON(t, p, head+`},"secondary":{"domain":"web","host":"b"},"off":{"domain":"web","host":"a"},`+
 		`"others":[{"domain":"web","host":"c"},{"domain":"web","host":"d"}],`+demand)
 
-	status := ft.PairStatus{
-		Name: "web", Mechanism: ft.MechanismMirror, Primary: &ft.InstanceStatus{Instance: on("a")}, Status: ft.PairCompliant, Reason: "<a> & b",
-		Secondaries: []ft.InstanceStatus{{Instance: on("b")}, {Instance: on("c")}},
+	status := overview.PairStatus{
+		Name: "web", Mechanism: ft.MechanismMirror, Primary: &overview.InstanceStatus{Instance: on("a")}, Status: ft.PairCompliant, Reason: "<a> & b",
+		Secondaries: []overview.InstanceStatus{{Instance: on("b")}, {Instance: on("c")}},
 	}
 	checkJSON(t, status, head+`,"fault_domain":""},"secondary":{"domain":"web","host":"b","fault_domain":""},`+
 		`"others":[{"domain":"web","host":"c","fault_domain":""}],"status":"compliant","reason":"<a> & b"}`)

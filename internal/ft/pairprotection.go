@@ -101,3 +101,18 @@ func (p *PairProtection) SetUnready(why Reason) { p.WhyUnready, p.Unready = why,
 func (p *PairProtection) SetChanged(why Reason) {
 	p.WhyChanged, p.DefinitionChanges = why, why.String()
 }
+
+// SetReason sets what is wrong with the protection.
+func (p *PairProtection) SetReason(r Reason) {
+	p.Explanation = r
+	p.Reason = r.String()
+}
+
+// Why returns Reason as a value. It has no codes if the text has come from a snapshot.
+func (p PairProtection) Why() Reason { return FirstReason(p.Explanation, Verbatim(p.Reason)) }
+
+// CanTakeOver reports whether the secondary can take over with all of the primary's data. It returns true if p is nil, because
+// nothing is then known to prevent it.
+func (p *PairProtection) CanTakeOver() bool {
+	return p == nil || p.State.State().HasReplica()
+}

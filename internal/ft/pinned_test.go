@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/test/golden"
 )
@@ -20,7 +21,7 @@ func TestPinned(t *testing.T) {
 		"access": enumNamesOf[wire.Access](), "approach": enumNamesOf[ft.Approach](), "check result": enumNamesOf[ft.CheckResult](),
 		"entry kind": enumNamesOf[ledger.EntryKind](), "event kind": enumNamesOf[ft.EventKind](), "failover phase": enumNamesOf[ft.FailoverPhase](),
 		"fault code": enumNamesOf[ft.FaultCode](), "fence phase": enumNamesOf[ft.FencePhase](), "guest state": enumNamesOf[ft.GuestState](),
-		"host state": enumNamesOf[ft.HostState](), "level": enumNamesOf[ft.Level](), "lost": enumNamesOf[ft.Lost](),
+		"host state": enumNamesOf[ft.HostState](), "level": enumNamesOf[ft.Level](), "lost": enumNamesOf[overview.Lost](),
 		"maintenance phase": enumNamesOf[ft.MaintenancePhase](), "may serve": enumNamesOf[ft.LeaseDecision](), "mechanism": enumNamesOf[ft.Mechanism](),
 		"move kind": enumNamesOf[ft.MoveKind](), "move phase": enumNamesOf[ft.MovePhase](), "order phase": enumNamesOf[ft.OrderPhase](),
 		"pair status": enumNamesOf[ft.PairCompliance](), "power": enumNamesOf[ft.Power](), "problem": enumNamesOf[ft.ProblemCode](),

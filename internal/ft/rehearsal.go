@@ -27,11 +27,3 @@ func (g *Guest) IsRehearsed() bool { return g.Pair == nil && IsRehearsed(g.Name)
 func IsRestoredCopy(name string) bool {
 	return strings.HasPrefix(name, CopyPrefix) || IsRehearsed(name)
 }
-
-// RehearsedGuest is a guest of the rehearsal on a host.
-type RehearsedGuest struct {
-	Name    string `json:"name"`              // its name in libvirt
-	UUID    string `json:"uuid"`              // its UUID, which is not the original's
-	Host    HostID `json:"host"`              // the host of the rehearsal
-	Running bool   `json:"running,omitempty"` // the guest has a process
-}

@@ -115,3 +115,14 @@ type Leadership struct {
 	Leader HostID `json:"leader"` // the leader's host, or an empty string if it is unknown
 	Term   Term   `json:"term"`   // number of the leader's term, which grows with each election
 }
+
+// CountOrdinary counts the running guests that are in neither a pair nor a group. The result is Availability.Ordinary.
+func CountOrdinary(guests []Guest) (n int) {
+	for i := range guests {
+		g := &guests[i]
+		if g.Pair == nil && g.Group == nil && g.State == GuestRunning {
+			n++
+		}
+	}
+	return n
+}

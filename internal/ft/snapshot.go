@@ -8,8 +8,7 @@ import (
 // with libvirt's disk snapshots. Each protected guest is a Pair of a primary and a secondary (or replica), which should be in
 // different fault domains, such as different racks. RA is a host's free resources as one number (see Weights).
 
-// Snapshot is everything that a decision depends on (docs/formats.md, "Snapshot"). It is written with hosts
-// and pairs sorted by name. Readers accept any order.
+// Snapshot is everything that a decision of the planner depends on. Its form in a file is snapshot.Dump.
 type Snapshot struct {
 	Version int `json:"version"`
 	// The requirements from the leader's configuration ([policy]).
@@ -19,11 +18,6 @@ type Snapshot struct {
 	Rules  []Rule `json:"rules,omitempty"` // the placement rules of the configuration ([[rules]])
 	// Guests of which a certain number must survive the loss of any one fault domain.
 	Groups []Group `json:"groups,omitempty"`
-	// All guests, as the leader has assessed them. Only `ftctl cluster dump` adds this list, and no plan depends on it. If it
-	// is omitted, the guests are assessed from the pairs and groups.
-	Guests []GuestStatus `json:"guests,omitempty"`
-	// The hosts whose guests may be missing from `guests`.
-	Unheard []UnheardHost `json:"unheard,omitempty"`
 }
 
 // SnapshotVersion is the version that this program writes and reads.

@@ -1,6 +1,7 @@
 package ft
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
@@ -67,7 +68,7 @@ func sorted[T any](list []T, name func(*T) string, compare func(a, b string) int
 // The output equals that of encoding/json, which a test checks. Writing it by hand takes a tenth of
 // the time, and every plan needs its snapshot's fingerprint.
 func (s Snapshot) Canonical() []byte {
-	return s.appendTo(make([]byte, 0, 400*(len(s.Hosts)+len(s.Pairs)+4)), func(b []byte) []byte { return b })
+	return s.appendTo(make([]byte, 0, 400*(len(s.Hosts)+len(s.Pairs)+4)), keepBytes)
 }
 
 // appendTo appends the canonical bytes to b. After each line it calls flush, which may consume the bytes so far, and returns
@@ -84,10 +85,21 @@ func (s Snapshot) appendTo(b []byte, flush func([]byte) []byte) []byte {
 	b = appendLines(b, s.Pairs, appendPair, flush)
 	b = appendOptionalList(b, "rules", s.Rules, appendRule, flush)
 	b = appendOptionalList(b, "groups", s.Groups, appendJSON, flush)
-	b = appendOptionalList(b, "guests", s.Guests, appendJSON, flush)
-	b = appendOptionalList(b, "unheard", s.Unheard, appendJSON, flush)
-	return append(b, "]\n}\n"...)
+	return append(b, canonicalEnd...)
 }
+
+// canonicalEnd closes the last list of the canonical form, and the snapshot itself.
+const canonicalEnd = "]\n}\n"
+
+// ExtendCanonical adds a list to the result of Canonical, unless the list is empty. It may overwrite canonical.
+func ExtendCanonical[T any](canonical []byte, key string, list []T) []byte {
+	b := bytes.TrimSuffix(canonical, []byte(canonicalEnd))
+	b = appendOptionalList(b, key, list, appendJSON, keepBytes)
+	return append(b, canonicalEnd...)
+}
+
+// keepBytes is the flush function that consumes nothing.
+func keepBytes(b []byte) []byte { return b }
 
 // appendOptionalList closes the preceding JSON list, appends the new one, and leaves it unclosed. It appends nothing if the new
 // list is empty.
@@ -209,7 +221,7 @@ func appendPair(b []byte, p *Pair) []byte {
 	b = appendText(b, `{"name": `, p.Name)
 	b = appendText(b, `, "mechanism": `, p.Mechanism.String())
 	b = appendInstance(b, `, "primary": `, p.Primary)
-	secondary, others := splitSecondaries(p.Secondaries)
+	secondary, others := SplitSecondaries(p.Secondaries)
 	b = appendInstance(b, `, "secondary": `, secondary)
 	if len(others) > 0 {
 		prefix := `, "others": [`
@@ -357,9 +369,6 @@ func mayNeedEscape(c byte) bool {
 // Fingerprint returns "sha256:…" of the canonical bytes, so it does not depend on the order or
 // formatting of the input.
 func (s Snapshot) Fingerprint() string {
-	// No plan depends on these two lists.
-	s.Guests = nil
-	s.Unheard = nil
 	if s.Policy.Reserve == ReserveEachReplica {
 		s = s.WithoutReserveFacts()
 	}

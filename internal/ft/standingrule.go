@@ -124,7 +124,7 @@ func (all StandingRules) Without(pattern string) StandingRules {
 	return slices.DeleteFunc(slices.Clone(all), func(r StandingRule) bool { return r.Pattern == pattern })
 }
 
-// RuleStage is the progress of a standing rule with one guest. RuleProgress explains the values.
+// RuleStage is the progress of a standing rule with one guest. overview.RuleProgress explains the values.
 type RuleStage string
 
 // The stages.
@@ -135,12 +135,3 @@ const (
 	RuleRefused RuleStage = "refused"
 	RuleExempt  RuleStage = "exempt"
 )
-
-// RuleProgress is what a standing rule does about a guest that matches it and has had no replica yet.
-type RuleProgress struct {
-	Pattern string `json:"pattern"` // the rule's pattern
-	// `left-out`: rules do not apply to this kind of guest; `waiting`: its protection begins later; `copying`: its first
-	// replica is being created; `refused`: it cannot be protected, which causes a warning; `exempt`: an operator has
-	// unprotected it.
-	Stage RuleStage `json:"stage"`
-}

@@ -2,7 +2,6 @@ package ft
 
 import (
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -89,22 +88,4 @@ func (v *Verification) differenceText() string {
 // Percent returns the percentage of the disks that has been compared.
 func (v *Verification) Percent() int {
 	return int(100 * float64(v.DoneBytes) / float64(max(v.TotalBytes, 1)))
-}
-
-// Verified returns the last verification if it is still relevant, and nil otherwise. An equal result for a replica on another
-// host says nothing about the current replica. A difference always stays relevant, because the guest's own host may have caused
-// it.
-func (l *PairStatus) Verified() *Verification {
-	if l.Protection == nil {
-		return nil
-	}
-	v := l.Protection.Verified
-	if v.Void() {
-		return nil
-	}
-	onVerifiedHost := func(replica InstanceStatus) bool { return replica.Host == v.Replica }
-	if v.Differed() || len(l.Secondaries) == 0 || slices.ContainsFunc(l.Secondaries, onVerifiedHost) {
-		return v
-	}
-	return nil
 }

@@ -38,16 +38,8 @@ type View struct {
 type Whole struct {
 	View    View
 	Records []FailoverRecord // as they were when View was built
-	Status  Status
-}
-
-// Shortages returns the PairStatus.Shortages of a pair.
-func (w *Whole) Shortages(pair string) []ReplicaShortage {
-	pairs := w.Status.Pairs
-	if i, found := sort.Find(len(pairs), func(i int) int { return strings.Compare(pair, pairs[i].Name) }); found {
-		return pairs[i].Shortages
-	}
-	return nil
+	// Shortages has the replicas whose hosts could not start their guests, by pair.
+	Shortages map[string][]ReplicaShortage
 }
 
 // PairView is the additional information that a view has about a COLO pair or a mirrored guest.

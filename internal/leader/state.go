@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 )
 
 // State is the input and output of Step, apart from the view. Ledger is the replicated cluster state, and Settings is the
@@ -116,7 +117,7 @@ type State struct {
 	Alarms     []ft.Alarm
 
 	// Auto is the status of the automatic mode.
-	Auto ft.AutoStatus
+	Auto overview.AutoStatus
 	// HoldReason is the reason why no further move may start now. It is zero if nothing prevents moves.
 	HoldReason ft.Reason
 }

@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -110,7 +111,7 @@ type Guest struct {
 func (g Guest) Key() string { return cmp.Or(g.UUID, g.Pair, g.Name) }
 
 // ScopeOfGuests returns the scope of an operation on some guests.
-func ScopeOfGuests(guests ...ft.GuestStatus) (scope Scope) {
+func ScopeOfGuests(guests ...overview.GuestStatus) (scope Scope) {
 	for _, g := range guests {
 		scope.Guests = append(scope.Guests, Guest{UUID: g.UUID, Name: g.Name, Pair: g.Pair})
 	}
@@ -118,7 +119,7 @@ func ScopeOfGuests(guests ...ft.GuestStatus) (scope Scope) {
 }
 
 // ScopeOfPairs returns the scope of an operation on the guests of some pairs.
-func ScopeOfPairs(s ft.Status, pairs ...ft.PairStatus) (scope Scope) {
+func ScopeOfPairs(s overview.Status, pairs ...overview.PairStatus) (scope Scope) {
 	uuids := map[string]string{}
 	for i := range s.Guests {
 		uuids[s.Guests[i].Pair] = cmp.Or(uuids[s.Guests[i].Pair], s.Guests[i].UUID)
@@ -131,7 +132,7 @@ func ScopeOfPairs(s ft.Status, pairs ...ft.PairStatus) (scope Scope) {
 
 // GuestNamed returns the guest that a typed name refers to. If the status does not show one such guest, the result has only the
 // name, which the steps report as wrong.
-func GuestNamed(s ft.Status, name string) Guest {
+func GuestNamed(s overview.Status, name string) Guest {
 	if guest, err := FindGuest(&s, name); err == nil {
 		return ScopeOfGuests(guest).Guests[0]
 	}

@@ -7,22 +7,23 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
 // Local returns a run for a client, which previews a goal or waits for something. It polls read, stores nothing and claims nothing.
 // Only the end of a context stops it.
-func Local(read func(context.Context) (ft.Status, error), phase Phase, author ft.AuditInfo, log Log) *Run {
+func Local(read func(context.Context) (overview.Status, error), phase Phase, author ft.AuditInfo, log Log) *Run {
 	author.At = time.Now()
 	return NewRun(&local{read: read, task: ledger.Task{AuditInfo: author}}, phase, log)
 }
 
 type local struct {
-	read func(context.Context) (ft.Status, error)
+	read func(context.Context) (overview.Status, error)
 	task ledger.Task
 }
 
-func (l *local) Read(ctx context.Context) (ft.Status, error) { return l.read(ctx) }
+func (l *local) Read(ctx context.Context) (overview.Status, error) { return l.read(ctx) }
 
 func (l *local) Task() ledger.Task { return l.task }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -52,7 +53,7 @@ func (l Log) ShowResult(v any, line string) {
 }
 
 // ShowPlan shows a plan before it is started. hosts may be nil. pause is nil unless an operator has paused moves.
-func (l Log) ShowPlan(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
+func (l Log) ShowPlan(plan ft.Plan, hosts []overview.HostStatus, pause *ft.Pause) {
 	l(wire.Remark{Kind: wire.RemarkPlan, Plan: &plan, Hosts: hosts, Pause: pause})
 }
 

@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -20,16 +21,16 @@ import (
 //
 // A guest's name in libvirt takes precedence over the name of a mirrored or COLO pair, because such a pair keeps its name when
 // its guest is renamed.
-func Lookup(s ft.Status, name string) (*ft.PairStatus, error) {
+func Lookup(s overview.Status, name string) (*overview.PairStatus, error) {
 	if p := PairOf(s, name); p != nil && !p.Mechanism.IsMirroredOrCOLO() { // The name of a replicated pair was chosen by an operator, so it takes precedence.
 		return p, nil
 	}
 	found := summary.Find(&s, name)
-	missing := func(g *ft.GuestStatus) bool { return isMissing(s, g) }
+	missing := func(g *overview.GuestStatus) bool { return isMissing(s, g) }
 	if defined := slices.DeleteFunc(slices.Clone(found), missing); len(defined) > 0 {
 		found = defined
 	}
-	protected := slices.DeleteFunc(slices.Clone(found), func(g *ft.GuestStatus) bool { return g.Pair == "" })
+	protected := slices.DeleteFunc(slices.Clone(found), func(g *overview.GuestStatus) bool { return g.Pair == "" })
 	switch {
 	case len(protected) == 1:
 		return PairOf(s, protected[0].Pair), nil
@@ -43,14 +44,14 @@ func Lookup(s ft.Status, name string) (*ft.PairStatus, error) {
 }
 
 // isMissing reports whether a protected guest exists only as replicas, although all hosts have reported their guests.
-func isMissing(s ft.Status, g *ft.GuestStatus) bool {
+func isMissing(s overview.Status, g *overview.GuestStatus) bool {
 	p := PairOf(s, g.Pair)
 	hasNoPrimary := p != nil && p.Primary == nil
-	return hasNoPrimary && g.State == ft.ServiceUnknown && summary.Incomplete(s.GuestCount) == ""
+	return hasNoPrimary && g.State == overview.ServiceUnknown && summary.Incomplete(s.GuestCount) == ""
 }
 
 // ambiguous returns the error for a name that several protected guests share. The error lists a unique name for each guest.
-func ambiguous(name string, guests []*ft.GuestStatus) error {
+func ambiguous(name string, guests []*overview.GuestStatus) error {
 	var names []string
 	for _, g := range guests {
 		if g.Pair == name && g.UUID != "" {
@@ -65,7 +66,7 @@ func ambiguous(name string, guests []*ft.GuestStatus) error {
 
 // NoGuest returns the message and the hint for a name that matches no guest. The hint suggests a similar name only if the
 // status lists all guests.
-func NoGuest(s ft.Status, name string) (what, hint string) {
+func NoGuest(s overview.Status, name string) (what, hint string) {
 	const list = "ftctl guests lists them"
 	if why := summary.Incomplete(s.GuestCount); why != "" {
 		return fmt.Sprintf("no guest %q is known: %s", name, why), list
@@ -74,7 +75,7 @@ func NoGuest(s ft.Status, name string) (what, hint string) {
 }
 
 // LookupPair is like Lookup, but returns an error if the guest is in no pair.
-func LookupPair(s ft.Status, name string) (*ft.PairStatus, error) {
+func LookupPair(s overview.Status, name string) (*overview.PairStatus, error) {
 	switch p, err := Lookup(s, name); {
 	case p != nil || err != nil:
 		return p, err
@@ -85,12 +86,12 @@ func LookupPair(s ft.Status, name string) (*ft.PairStatus, error) {
 }
 
 // howToProtect returns the hint for a guest without protection.
-func howToProtect(s *ft.Status, g *ft.GuestStatus) string {
+func howToProtect(s *overview.Status, g *overview.GuestStatus) string {
 	protect := summary.Command("ftctl protect", g.Name, summary.MirrorFlag(s))
 	switch g.State {
-	case ft.ServiceRunning, ft.ServiceOff:
+	case overview.ServiceRunning, overview.ServiceOff:
 		return protect
-	case ft.ServicePaused:
+	case overview.ServicePaused:
 		return fmt.Sprintf("%s on %s, and then %s", summary.Command("virsh resume", g.Name, ""), g.Host, protect)
 	default:
 		return summary.Command("ftctl status", g.Name, "") + " shows why it is not running"
@@ -98,13 +99,13 @@ func howToProtect(s *ft.Status, g *ft.GuestStatus) string {
 }
 
 // LookupPairs calls LookupPair for each name. A pair is returned only once, even if several names refer to it.
-func LookupPairs(s ft.Status, names []string) (pairs []ft.PairStatus, err error) {
+func LookupPairs(s overview.Status, names []string) (pairs []overview.PairStatus, err error) {
 	for _, name := range names {
 		p, err := LookupPair(s, name)
 		if err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(pairs, func(o ft.PairStatus) bool { return o.Name == p.Name }) {
+		if !slices.ContainsFunc(pairs, func(o overview.PairStatus) bool { return o.Name == p.Name }) {
 			pairs = append(pairs, *p)
 		}
 	}
@@ -117,15 +118,15 @@ func unknownGuest(what, hint string) error {
 }
 
 // PairOf returns the pair with exactly this internal name, or nil if there is none.
-func PairOf(s ft.Status, pair string) *ft.PairStatus {
-	if i := slices.IndexFunc(s.Pairs, func(p ft.PairStatus) bool { return p.Name == pair }); i >= 0 {
+func PairOf(s overview.Status, pair string) *overview.PairStatus {
+	if i := slices.IndexFunc(s.Pairs, func(p overview.PairStatus) bool { return p.Name == pair }); i >= 0 {
 		return &s.Pairs[i]
 	}
 	return nil
 }
 
 // PairNames returns the display names of all pairs.
-func PairNames(s ft.Status) (names []string) {
+func PairNames(s overview.Status) (names []string) {
 	for _, p := range s.Pairs {
 		names = append(names, p.Called())
 	}
@@ -133,7 +134,7 @@ func PairNames(s ft.Status) (names []string) {
 }
 
 // GuestNames returns the names of all guests in the status.
-func GuestNames(s ft.Status) (names []string) {
+func GuestNames(s overview.Status) (names []string) {
 	for i := range s.Guests {
 		names = append(names, s.Guests[i].Name)
 	}
@@ -152,31 +153,31 @@ func Mirrored(pairs []ft.Pair) map[string]*ft.Pair {
 }
 
 // onlyUnprotected returns the guest without protection to which a name refers. If several have the name, the running one is meant.
-func onlyUnprotected(status *ft.Status, name string) (ft.GuestStatus, error) {
-	found := slices.DeleteFunc(summary.Find(status, name), func(g *ft.GuestStatus) bool { return g.Pair != "" })
-	if running := slices.DeleteFunc(slices.Clone(found), func(g *ft.GuestStatus) bool { return g.State != ft.ServiceRunning }); len(running) > 0 {
+func onlyUnprotected(status *overview.Status, name string) (overview.GuestStatus, error) {
+	found := slices.DeleteFunc(summary.Find(status, name), func(g *overview.GuestStatus) bool { return g.Pair != "" })
+	if running := slices.DeleteFunc(slices.Clone(found), func(g *overview.GuestStatus) bool { return g.State != overview.ServiceRunning }); len(running) > 0 {
 		found = running
 	}
 	switch {
 	case len(found) == 1:
 		return *found[0], nil
 	case len(found) > 1:
-		return ft.GuestStatus{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%q matches guests on %s and on %s", name, found[0].Host, found[1].Host), Hint: "use the guest's UUID"}
+		return overview.GuestStatus{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%q matches guests on %s and on %s", name, found[0].Host, found[1].Host), Hint: "use the guest's UUID"}
 	case !status.Settled:
-		return ft.GuestStatus{}, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("no guest %q is known, but some hosts have not reported yet", name), Hint: "try again", NotApplied: true}
+		return overview.GuestStatus{}, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("no guest %q is known, but some hosts have not reported yet", name), Hint: "try again", NotApplied: true}
 	}
 	what, _ := NoGuest(*status, name)
-	return ft.GuestStatus{}, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNotFound, Text: what, NotApplied: true}
+	return overview.GuestStatus{}, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNotFound, Text: what, NotApplied: true}
 }
 
 // FindGuest returns the guest to which a name or a UUID refers. A protected guest takes precedence over others with the same name.
-func FindGuest(s *ft.Status, name string) (ft.GuestStatus, error) {
+func FindGuest(s *overview.Status, name string) (overview.GuestStatus, error) {
 	pair, err := Lookup(*s, name)
 	switch {
 	case pair != nil:
 		return GuestOf(*s, pair.Name), nil
 	case err != nil && ft.CauseOf(err) != ft.CauseNoPair:
-		return ft.GuestStatus{}, err
+		return overview.GuestStatus{}, err
 	}
 	return onlyUnprotected(s, name)
 }

@@ -5,17 +5,20 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/status"
 )
 
 func TestLookup(t *testing.T) {
-	line := func(pair, guest, replica string) ft.PairStatus {
-		instance := func(name string) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Domain: name}} }
-		return ft.PairStatus{Name: pair, Mechanism: ft.MechanismMirror, Primary: instance(guest), Secondaries: []ft.InstanceStatus{*instance(replica)}}
+	line := func(pair, guest, replica string) overview.PairStatus {
+		instance := func(name string) *overview.InstanceStatus {
+			return &overview.InstanceStatus{Instance: ft.Instance{Domain: name}}
+		}
+		return overview.PairStatus{Name: pair, Mechanism: ft.MechanismMirror, Primary: instance(guest), Secondaries: []overview.InstanceStatus{*instance(replica)}}
 	}
 	off, db := line("off-vm", "", "off vm"), line("db", "db-p", "db-s")
 	off.Primary, db.Mechanism = nil, ft.MechanismReplicated
-	s := ft.Status{Pairs: []ft.PairStatus{
+	s := overview.Status{Pairs: []overview.PairStatus{
 		line("Windows-10", "Windows 10", "Windows 10"), line("guest-1f", "数据库", "数据库"), off, db,
 		line("web", "shop", "web"), line("web-2e", "web", "web"), line("old", "new", "old"), line("b", "twin", "twin"), line("c", "twin", "twin"),
 	}}
@@ -41,17 +44,17 @@ func TestLookup(t *testing.T) {
 }
 
 func TestLookupAmongNamesakes(t *testing.T) {
-	s := ft.Status{
-		GuestCount: &ft.GuestCount{},
-		Pairs:      []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror}, {Name: "web-2", Mechanism: ft.MechanismMirror}},
-		Guests: []ft.GuestStatus{
-			{Name: "web", UUID: "u-1", Pair: "web", State: ft.ServiceUnknown}, {Name: "web", UUID: "u-2", Pair: "web-2", State: ft.ServiceOff},
+	s := overview.Status{
+		GuestCount: &overview.GuestCount{},
+		Pairs:      []overview.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror}, {Name: "web-2", Mechanism: ft.MechanismMirror}},
+		Guests: []overview.GuestStatus{
+			{Name: "web", UUID: "u-1", Pair: "web", State: overview.ServiceUnknown}, {Name: "web", UUID: "u-2", Pair: "web-2", State: overview.ServiceOff},
 		},
 	}
 	if p, err := LookupPair(s, "web"); err != nil || p.Name != "web-2" {
 		t.Errorf("beside a missing guest: got %v, %v, want the guest that is defined", p, err)
 	}
-	s.Guests[0].State = ft.ServiceDown
+	s.Guests[0].State = overview.ServiceDown
 	if _, err := LookupPair(s, "web"); err == nil || !strings.Contains(err.Error(), "u-1, web-2") {
 		t.Errorf("beside a guest that is down: got %v, want an unambiguous name for each", err)
 	}

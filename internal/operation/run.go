@@ -9,16 +9,16 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
 // Executor is where a Run takes place. Package engine has the leader's, and [Local] returns one for a client.
 type Executor interface {
 	// Read returns the status, as State.Status describes it.
-	Read(ctx context.Context) (ft.Status, error)
+	Read(ctx context.Context) (overview.Status, error)
 	// Changed returns a channel that is signalled when a claimed guest or the task may have changed. It may be nil.
 	Changed() <-chan struct{}
 	// Task returns the task as it is stored now, and Store updates it.

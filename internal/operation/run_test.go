@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -25,7 +26,7 @@ func (s *stopper) StopWork(_ context.Context, _ wire.Operation, isMeant func(str
 
 func TestACancellationDoesNotStopTheNewProtectionOfAGuest(t *testing.T) {
 	for kind, stopsWeb := range map[Kind]bool{Stoppable: true, Closing: false} {
-		x := &stopper{local: local{read: func(context.Context) (ft.Status, error) { return ft.Status{}, nil }}}
+		x := &stopper{local: local{read: func(context.Context) (overview.Status, error) { return overview.Status{}, nil }}}
 		r := NewRun(x, Running, Discard)
 		r.Saved.Shared = &SharedSwitch{Protection: wire.ProtectRequest{Guest: "web"}}
 		step := Step{Name: "the work", Kind: kind, Do: func(ctx context.Context, r *Run) error {
@@ -45,7 +46,7 @@ func TestACancellationDoesNotStopTheNewProtectionOfAGuest(t *testing.T) {
 
 func TestALongWaitDoesNotUseUpAShorterLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := Local(func(context.Context) (ft.Status, error) { return ft.Status{}, nil }, Running, ft.AuditInfo{}, Discard)
+		r := Local(func(context.Context) (overview.Status, error) { return overview.Status{}, nil }, Running, ft.AuditInfo{}, Discard)
 		began := time.Now()
 		const firstWait = 45 * time.Second
 		err := r.Try(t.Context(), func() error {

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -27,7 +28,7 @@ type State struct {
 	Phase Phase
 	// Status has all guests in a preview. On the leader it may have only the guests that the operation claims, those with a copy on a
 	// host that it claims, and those with the same names. It must not be modified.
-	Status ft.Status
+	Status overview.Status
 	// AuditInfo says who has made the request, when and why. After a cancellation, By and Reason are those of the cancellation.
 	ft.AuditInfo
 	// IsDryRun and IsConfirmed are true in a preview for a command with --dry-run, and with --yes.
@@ -102,7 +103,7 @@ func (s *State) indexOfResult(g Guest) int {
 
 // Find returns a guest of a goal as it is now, and its pair if it has one. It does not use the guest's name, which another guest may
 // have taken.
-func (s *State) Find(g Guest) (ft.GuestStatus, *ft.PairStatus, error) {
+func (s *State) Find(g Guest) (overview.GuestStatus, *overview.PairStatus, error) {
 	for i := range s.Status.Guests {
 		if other := &s.Status.Guests[i]; g.isProtectedAs(other) {
 			return *other, PairOf(s.Status, other.Pair), nil
@@ -115,7 +116,7 @@ func (s *State) Find(g Guest) (ft.GuestStatus, *ft.PairStatus, error) {
 	return found, nil, err
 }
 
-func (g Guest) isProtectedAs(other *ft.GuestStatus) bool {
+func (g Guest) isProtectedAs(other *overview.GuestStatus) bool {
 	if other.Pair == "" {
 		return false
 	}
@@ -127,21 +128,21 @@ func (g Guest) isProtectedAs(other *ft.GuestStatus) bool {
 }
 
 // FindPair returns the pair of a goal's guest, or an error if the guest is not protected.
-func (s *State) FindPair(g Guest) (ft.PairStatus, error) {
+func (s *State) FindPair(g Guest) (overview.PairStatus, error) {
 	found, p, err := s.Find(g)
 	switch {
 	case err != nil:
-		return ft.PairStatus{}, err
+		return overview.PairStatus{}, err
 	case p == nil:
-		return ft.PairStatus{}, NotProtected(found.Name)
+		return overview.PairStatus{}, NotProtected(found.Name)
 	}
 	return *p, nil
 }
 
 // PairFinder returns a function that does what FindPair does, without a search through the status for each guest.
-func (s *State) PairFinder() func(Guest) (ft.PairStatus, error) {
+func (s *State) PairFinder() func(Guest) (overview.PairStatus, error) {
 	guests, pairs := IndexGuests(s.Status), s.Status.PairsByName()
-	return func(g Guest) (ft.PairStatus, error) {
+	return func(g Guest) (overview.PairStatus, error) {
 		if p := pairs[g.Pair]; p != nil && g.isProtectedAs(guests.Of(g.Pair)) {
 			return *p, nil
 		}

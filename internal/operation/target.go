@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -14,12 +15,12 @@ import (
 // WithBestDestination returns the pair with its best switchover destination as the first secondary. In order of importance, the best replica
 // is not on one of the avoided hosts, is on an allowed host, has a compatible CPU, is in sync, is on a host that accepts guests,
 // and is in another fault domain than the primary.
-func WithBestDestination(s ft.Status, p ft.PairStatus, avoided ...ft.HostID) ft.PairStatus {
+func WithBestDestination(s overview.Status, p overview.PairStatus, avoided ...ft.HostID) overview.PairStatus {
 	if len(p.Secondaries) < 2 {
 		return p
 	}
 	inSync := summary.SetOf(&p).InSync()
-	penalty := func(h ft.InstanceStatus) int {
+	penalty := func(h overview.InstanceStatus) int {
 		switch {
 		case slices.Contains(avoided, h.Host):
 			return 6
@@ -36,14 +37,14 @@ func WithBestDestination(s ft.Status, p ft.PairStatus, avoided ...ft.HostID) ft.
 		}
 		return 0
 	}
-	return WithDestination(p, slices.MinFunc(p.Secondaries, func(a, b ft.InstanceStatus) int { return penalty(a) - penalty(b) }).Host)
+	return WithDestination(p, slices.MinFunc(p.Secondaries, func(a, b overview.InstanceStatus) int { return penalty(a) - penalty(b) }).Host)
 }
 
 // WithDestination returns the pair with its replica on host as the first secondary. If there is no replica on host, it returns
 // the pair unchanged.
-func WithDestination(p ft.PairStatus, host ft.HostID) ft.PairStatus {
+func WithDestination(p overview.PairStatus, host ft.HostID) overview.PairStatus {
 	all := slices.Clone(p.Secondaries)
-	i := slices.IndexFunc(all, func(h ft.InstanceStatus) bool { return h.Host == host })
+	i := slices.IndexFunc(all, func(h overview.InstanceStatus) bool { return h.Host == host })
 	if i <= 0 {
 		return p
 	}
@@ -54,7 +55,7 @@ func WithDestination(p ft.PairStatus, host ft.HostID) ft.PairStatus {
 
 // Target returns the destination host for a switchover request. It is empty for a guest with one replica, because the leader knows
 // where that replica is now.
-func Target(p ft.PairStatus) ft.HostID {
+func Target(p overview.PairStatus) ft.HostID {
 	if len(p.Secondaries) < 2 {
 		return ""
 	}
@@ -62,11 +63,11 @@ func Target(p ft.PairStatus) ft.HostID {
 }
 
 // IsClosed reports whether a host is cordoned or drained.
-func IsClosed(s ft.Status, host ft.HostID) bool {
-	return slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == host && (h.Cordoned || h.Draining) })
+func IsClosed(s overview.Status, host ft.HostID) bool {
+	return slices.ContainsFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Name == host && (h.Cordoned || h.Draining) })
 }
 
 // FirstReplica returns the host of a pair's first secondary, or an empty string if it has none.
-func FirstReplica(p ft.PairStatus) ft.HostID {
-	return cmp.Or(p.FirstSecondary(), &ft.InstanceStatus{}).Host
+func FirstReplica(p overview.PairStatus) ft.HostID {
+	return cmp.Or(p.FirstSecondary(), &overview.InstanceStatus{}).Host
 }

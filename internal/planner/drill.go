@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reserve"
 )
 
@@ -32,7 +33,7 @@ type DrillOptions struct {
 	Key string
 	// Status is the leader's assessment of the guests. If it is nil, only the placement of the instances counts, and the result
 	// has no Outage.
-	Status *ft.Status
+	Status *overview.Status
 	// stopAtFirstFailure makes DrillAll stop at the first loss that the cluster does not survive, for callers that need only
 	// Survey.NPlusOne.
 	stopAtFirstFailure bool
@@ -79,13 +80,13 @@ type DrillResult struct {
 	// Groups are the groups that lose members and have fewer left than they require.
 	Groups []DrillGroup `json:"groups,omitempty"`
 	// Outage is what happens to the guests that run on the failing hosts, until they have new secondaries.
-	Outage *ft.Outage `json:"outage,omitempty"`
+	Outage *overview.Outage `json:"outage,omitempty"`
 	// The unprotected guests on the failing hosts that are shut off, in a drill of named fault domains. Left out if there are
 	// none.
 	Stopped []string `json:"stopped_unprotected,omitempty"`
 	// The order in which the mirrored guests of the failing hosts restart. Left out if none of them has a priority or starts
 	// after another guest.
-	Starts []ft.GuestStart `json:"starts,omitempty"`
+	Starts []overview.GuestStart `json:"starts,omitempty"`
 	// A loss of two hosts or fault domains that the replicas of a guest would survive, but the voters would not. Left out if
 	// there is none.
 	VoterRisk string `json:"voter_risk,omitempty"`
@@ -274,14 +275,14 @@ type drill struct {
 	starts      *reserves // the capacity for starting guests; the scene's reserves if it has any
 	undo        []func()  // restores starts after a drill, in reverse order
 	bandwidth   int64
-	assessed    map[string]*ft.PairStatus // by pair name: the leader's assessment
-	copies      map[int][]int             // per pair whose guest is shut off: the hosts with its current data
-	pairsOn     [][]int                   // per host: the pairs with an instance on it
-	memberHosts [][]int                   // per group: the host of each member, or -1 if it is not running
-	groupsAt    map[int][]int             // per host: the groups with a member on it
-	dead        []int                     // the hosts that are down before any drill
-	unlabelled  map[string][]int          // cache of unlabelledHosts
-	size        []float64                 // per pair: the largest share of all hosts' capacity that it needs of a resource
+	assessed    map[string]*overview.PairStatus // by pair name: the leader's assessment
+	copies      map[int][]int                   // per pair whose guest is shut off: the hosts with its current data
+	pairsOn     [][]int                         // per host: the pairs with an instance on it
+	memberHosts [][]int                         // per group: the host of each member, or -1 if it is not running
+	groupsAt    map[int][]int                   // per host: the groups with a member on it
+	dead        []int                           // the hosts that are down before any drill
+	unlabelled  map[string][]int                // cache of unlabelledHosts
+	size        []float64                       // per pair: the largest share of all hosts' capacity that it needs of a resource
 }
 
 func newDrill(s ft.Snapshot, o DrillOptions) (*drill, error) {
@@ -296,7 +297,7 @@ func newDrill(s ft.Snapshot, o DrillOptions) (*drill, error) {
 	d := &drill{scene: scene, starts: starts, bandwidth: cmp.Or(o.BandwidthMiBs, s.Policy.BandwidthMiB, DefaultBandwidthMiBs), pairsOn: make([][]int, len(t.Snapshot.Hosts)), size: make([]float64, len(t.Rows))}
 	d.groupsAt = map[int][]int{}
 	d.unlabelled = map[string][]int{}
-	d.assessed = cmp.Or(o.Status, &ft.Status{}).PairsByName()
+	d.assessed = cmp.Or(o.Status, &overview.Status{}).PairsByName()
 	for h, down := range d.scene.down {
 		if down {
 			d.dead = append(d.dead, h)
@@ -329,7 +330,7 @@ func newDrill(s ft.Snapshot, o DrillOptions) (*drill, error) {
 			d.pairsOn[h] = append(d.pairsOn[h], p)
 		}
 	}
-	d.addCopies(cmp.Or(o.Status, &ft.Status{}).Guests)
+	d.addCopies(cmp.Or(o.Status, &overview.Status{}).Guests)
 	return d, nil
 }
 
@@ -411,11 +412,11 @@ func (d *drill) failInstances(p int) (loss Loss, why string) {
 	prim, replicas := c.primaryHost[p], allowedFirst(c.table, p, c.table.Rows[p].Secondaries())
 	status := d.assessed[c.table.Snapshot.Pairs[p].Name]
 	// A dead host no longer reports the state of its guest's replicas, so they are all assumed to be usable.
-	died := status != nil && status.Stopped == ft.ServiceDown && status.Lost == ft.LostPrimary
+	died := status != nil && status.Stopped == overview.ServiceDown && status.Lost == overview.LostPrimary
 	if status != nil && !died {
 		// Replicas that could not take over do not count.
 		replicas = slices.DeleteFunc(replicas, func(h int) bool {
-			return survives(h) && (status.FailureImpact(true) == ft.ImpactLost || status.Lags(c.world.snap.Hosts[h].Name))
+			return survives(h) && (status.FailureImpact(true) == overview.ImpactLost || status.Lags(c.world.snap.Hosts[h].Name))
 		})
 	}
 	survivors := slices.DeleteFunc(slices.Clone(replicas), func(h int) bool { return !survives(h) })

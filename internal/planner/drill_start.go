@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reserve"
 )
 
@@ -126,7 +127,7 @@ func (d *drill) countShortOfReserve(pairs []int) int {
 // applyShortages sets Outage in each drill, and removes the guests that have no memory to start from Starts. The drill
 // decides which guests those are and where the others start, because the status knows only the shortages after the loss of one
 // whole fault domain.
-func applyShortages(drills []*DrillResult, s *ft.Status) {
+func applyShortages(drills []*DrillResult, s *overview.Status) {
 	losses := make([][]ft.HostID, len(drills))
 	unstarted := make([]map[string]bool, len(drills))
 	for i, d := range drills {
@@ -142,7 +143,7 @@ func applyShortages(drills []*DrillResult, s *ft.Status) {
 		for n := range d.Starts {
 			d.Starts[n].Host = cmp.Or(runsOn[d.Starts[n].Pair], d.Starts[n].Host)
 		}
-		d.Starts = slices.DeleteFunc(d.Starts, func(start ft.GuestStart) bool { return unstarted[i][start.Pair] })
+		d.Starts = slices.DeleteFunc(d.Starts, func(start overview.GuestStart) bool { return unstarted[i][start.Pair] })
 	}
 	for i, outage := range s.OutagesOf(losses, func(loss int, pair string) bool { return unstarted[loss][pair] }) {
 		drills[i].Outage = &outage

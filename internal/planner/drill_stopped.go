@@ -4,12 +4,13 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // addCopies records, for a failure drill, which hosts hold the current data of guests that are shut off. The drill can then
 // tell whether a failure destroys the last copy. The snapshot does not show these hosts, because it has no primary for such a
 // guest.
-func (d *drill) addCopies(guests []ft.GuestStatus) {
+func (d *drill) addCopies(guests []overview.GuestStatus) {
 	copies := map[string][]ft.HostID{}
 	for i := range guests {
 		if g := &guests[i]; len(g.Copies) > 0 {
@@ -35,10 +36,10 @@ func (d *drill) addCopies(guests []ft.GuestStatus) {
 }
 
 // stoppedUnprotected returns the names of the guests on the given hosts that are shut off and unprotected.
-func stoppedUnprotected(s *ft.Status, hosts []ft.HostID) (names []string) {
+func stoppedUnprotected(s *overview.Status, hosts []ft.HostID) (names []string) {
 	for i := range s.Guests {
 		g := &s.Guests[i]
-		if g.State == ft.ServiceOff && g.Kind == "" && slices.Contains(hosts, g.Host) {
+		if g.State == overview.ServiceOff && g.Kind == "" && slices.Contains(hosts, g.Host) {
 			names = append(names, g.Name)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // This file checks whether a cluster is N+1, which means that it survives the loss of any one fault domain. It runs a drill (a
@@ -286,8 +287,8 @@ func countedWithVerb(n int, noun string) string {
 
 // addOutages sets Outage and Starts in all drills. It indexes the pairs by host once, instead of scanning all pairs for each
 // drill.
-func addOutages(drills []DrillResult, s *ft.Status) {
-	serving := map[ft.HostID][]ft.PairStatus{}
+func addOutages(drills []DrillResult, s *overview.Status) {
+	serving := map[ft.HostID][]overview.PairStatus{}
 	for _, p := range s.Pairs {
 		if p.Primary != nil && p.Protection != nil {
 			serving[p.Primary.Host] = append(serving[p.Primary.Host], p)
@@ -295,7 +296,7 @@ func addOutages(drills []DrillResult, s *ft.Status) {
 	}
 	all := make([]*DrillResult, len(drills))
 	for i := range drills {
-		var there ft.Status
+		var there overview.Status
 		for _, h := range drills[i].Hosts {
 			there.Pairs = append(there.Pairs, serving[h]...)
 		}

@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reserve"
 )
@@ -42,7 +43,7 @@ type Explanation struct {
 	Secondary *ft.Instance      `json:"secondary"`        // the secondary instance; null if there is none
 	// The additional replicas; left out if there are none. For a guest with several replicas, `hosts` refers to the one that is
 	// moved or created first.
-	Others []ft.InstanceStatus `json:"others,omitempty"`
+	Others []overview.InstanceStatus `json:"others,omitempty"`
 	// The fault domain of the primary's host at the pair's level. Empty if the host is unknown or has no label.
 	PrimaryDomain   ft.Domain    `json:"primary_domain"`
 	SecondaryDomain ft.Domain    `json:"secondary_domain"` // fault domain of the secondary's host
@@ -164,7 +165,7 @@ func (x *explainer) explanation() Explanation {
 		Moves: []PairMove{},
 	}
 	for i, h := range row.Others {
-		e.Others = append(e.Others, ft.InstanceStatus{Instance: pair.FixedSecondaries()[i], FaultDomain: t.Layer(row.Level).Name(h)})
+		e.Others = append(e.Others, overview.InstanceStatus{Instance: pair.FixedSecondaries()[i], FaultDomain: t.Layer(row.Level).Name(h)})
 	}
 	e.Hosts, e.RankedBy = x.candidates()
 	for i := range x.plan.Unresolved {

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // This file adds moves for groups to a plan that already has the moves for pairs (guests with replicas). A group is a list of
@@ -258,7 +259,7 @@ func (m *groupSearch) whyMemberStays(g, member int) string {
 }
 
 // remedy says what would help a group that no move can repair.
-func (m *groupSearch) remedy(g int, status *ft.GroupStatus) string {
+func (m *groupSearch) remedy(g int, status *overview.GroupStatus) string {
 	if status.Running < len(status.Members) {
 		return "start the members that are not running, or bring their hosts back online"
 	}

@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/planner"
 )
 
@@ -219,7 +220,7 @@ func printPairs(s ft.Snapshot) string {
 	var b strings.Builder
 	status := fdmatrix.Status(s)
 	for _, p := range status.Pairs {
-		where := func(h *ft.InstanceStatus) string {
+		where := func(h *overview.InstanceStatus) string {
 			if h == nil {
 				return "-"
 			}

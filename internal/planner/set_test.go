@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
 )
@@ -136,7 +137,7 @@ func TestOnlyReplicasInSyncTakeOver(t *testing.T) {
 		is.Pairs[0].Protection = &ft.PairProtection{State: ft.ProtectionProtected, Replicas: []ft.ReplicaStatus{{Host: "c", InSync: true}, {Host: "e", InSync: inSync}}}
 		d, err := Drill(s, []string{"a", "c"}, DrillOptions{Status: &is})
 		impact := is.IfLost(is.HostsByName(), &is.Pairs[0], func(h ft.HostID) bool { return h != "e" }).Impact
-		if err != nil || d.OK() != inSync || d.Outage.StartAgain != boolToInt(inSync) || (impact == ft.ImpactRestarts) != inSync {
+		if err != nil || d.OK() != inSync || d.Outage.StartAgain != boolToInt(inSync) || (impact == overview.ImpactRestarts) != inSync {
 			t.Errorf("in sync %v: got %+v, %v, %v", inSync, d, impact, err)
 		}
 	}
@@ -146,7 +147,7 @@ func TestDrillWarnsOfVoters(t *testing.T) {
 	for voters, want := range map[string]string{"ace": "both a and c fail", "abcde": "both rack r1 and rack r2 fail", "xyz": ""} {
 		s := setsOn("ace")
 		is := fdmatrix.Status(s)
-		is.Failover = &ft.FailoverTerms{}
+		is.Failover = &overview.FailoverTerms{}
 		for _, v := range voters {
 			is.Failover.Voters = append(is.Failover.Voters, ft.HostID(v))
 		}

@@ -6,6 +6,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -26,7 +27,7 @@ func (w *world) unresolved(approach ft.Approach, added *protection, afterPlan *f
 			continue // a drain-only plan reports only secondaries on draining hosts
 		}
 		placedWell := !w.unfixable(p) && !w.nonCompliant(p) && !w.onDrainingHost(p)
-		if placedWell && w.table.Rows[p].Lost == ft.LostNothing {
+		if placedWell && w.table.Rows[p].Lost == overview.LostNothing {
 			problem, broken := w.explainRule(p)
 			if !broken {
 				problem, broken = ruleProblem(afterPlan, p)

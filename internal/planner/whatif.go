@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // This file answers capacity questions, such as whether more guests would fit or a host could be removed. It applies the changes
@@ -26,7 +27,7 @@ type WhatIfOptions struct {
 	// apply.
 	FailAny string
 	// Inactive are the pairs whose guests are deliberately shut off or paused. As in a drill, they lose nothing.
-	Inactive []ft.PairStatus
+	Inactive []overview.PairStatus
 }
 
 // NewHosts are hosts of one size to add in one location.
@@ -162,7 +163,7 @@ func applyChanges(s ft.Snapshot, o WhatIfOptions, verdictOnly bool) (ft.Snapshot
 		return s, out, nil
 	}
 	level, err := ft.ParseLevel(o.FailAny)
-	how := DrillOptions{stopAtFirstFailure: verdictOnly, Status: &ft.Status{Pairs: o.Inactive}}
+	how := DrillOptions{stopAtFirstFailure: verdictOnly, Status: &overview.Status{Pairs: o.Inactive}}
 	// FailAny is not a level, so it is another label or empty.
 	if err != nil {
 		level, how.Key = ft.LevelUnset, o.FailAny

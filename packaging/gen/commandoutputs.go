@@ -19,14 +19,14 @@ var commandOutputs = map[string]string{
 	"autostart":              "ctl.autostartAnswer",
 	"bundle":                 "ctl.bundleAnswer",
 	"cancel":                 "wire.OperationResponse",
-	"cluster dump":           "ft.Snapshot",
+	"cluster dump":           "snapshot.Dump",
 	"cluster finish-upgrade": "wire.OperationResponse",
 	"config get":             "ctl.configValueAnswer",
 	"config list":            "wire.Config",
 	"config set":             "wire.ConfigChanged",
 	"config unset":           "wire.ConfigChanged",
 	"cordon":                 "wire.OperationResponse",
-	"discard":                "ft.StaleCopy ctl.discardedCopies",
+	"discard":                "overview.StaleCopy ctl.discardedCopies",
 	"doctor":                 "ui.DoctorAnswer",
 	"drain":                  "ft.Plan wire.RunView wire.OperationResponse wire.FailoverView",
 	"drill":                  "planner.DrillResult planner.Survey",
@@ -40,7 +40,7 @@ var commandOutputs = map[string]string{
 	"free":                   "wire.RetiredCopy",
 	"group list":             "ctl.groupsAnswer",
 	"group set":              "ft.GroupSet",
-	"group show":             "ft.GroupStatus",
+	"group show":             "overview.GroupStatus",
 	"group unset":            "ctl.unsetAnswer",
 	"guests":                 "ctl.guestsAnswer",
 	"history":                "ui.HistoryAnswer",
@@ -83,7 +83,7 @@ var commandOutputs = map[string]string{
 	"selftest":               "selftest.Result",
 	"standalone":             "wire.StandaloneView",
 	"start":                  "wire.PowerResponse wire.FailoverView power.Results",
-	"status":                 "ft.Status ctl.guestAnswer",
+	"status":                 "overview.Status ctl.guestAnswer",
 	"stop":                   "wire.PowerResponse power.Results",
 	"suspend-mirror":         "ft.Suspension",
 	"switch":                 "wire.FailoverView ctl.routesAnswer ctl.pairsAnswer",
@@ -105,7 +105,7 @@ var commandOutputs = map[string]string{
 var removedCommandOutputs = map[string]string{
 	"backup":        "ft.Suspension",
 	"drill pair":    "wire.FailoverView wire.RunView",
-	"snapshot save": "ft.Snapshot",
+	"snapshot save": "snapshot.Dump",
 }
 
 // emptyObject stands for {} in commandOutputs.
@@ -120,7 +120,9 @@ func commandTypes() []string {
 		}
 	}
 	delete(all, emptyObject)
-	return slices.Sorted(maps.Keys(all))
+	// The manual lists the types of the status among those of the data model.
+	sortKey := strings.NewReplacer("overview.", "ft.").Replace
+	return slices.SortedFunc(maps.Keys(all), func(a, b string) int { return strings.Compare(sortKey(a), sortKey(b)) })
 }
 
 // commandSchemaName returns the name of a command's schema under $defs, such as ftctl-rule-set.

@@ -14,6 +14,8 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
+	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/doctor"
 	"ftagent/internal/planner"
@@ -179,10 +181,10 @@ func TestEveryKeyIsNamed(t *testing.T) {
 		}
 	}
 	for _, v := range []any{
-		ft.Snapshot{},
+		snapshot.Dump{},
 		ft.Plan{},
 		ft.StoredPlan{},
-		ft.Status{},
+		overview.Status{},
 		wire.RunView{},
 		ft.Event{},
 		ft.Sample{},

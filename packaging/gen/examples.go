@@ -13,7 +13,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/notify"
 	"ftagent/internal/monitor/summary"
 )
@@ -55,7 +55,7 @@ func examples(root string) (map[string]example, error) {
 
 // message builds the example of a notification, which is what a leader sends when it first sees the given example of Status.
 func message(status example) (example, error) {
-	var s ft.Status
+	var s overview.Status
 	if err := json.Unmarshal(status.answer, &s); err != nil {
 		return example{}, fmt.Errorf("the example of Status: %w", err)
 	}

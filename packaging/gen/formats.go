@@ -21,10 +21,10 @@ type output struct{ title, commands, root string }
 
 // outputs lists everything that ftctl prints with -o json.
 var outputs = []output{
-	{"Snapshot", "`ftctl cluster dump`, `--from-dump FILE`", "ft.Snapshot"},
+	{"Snapshot", "`ftctl cluster dump`, `--from-dump FILE`", "snapshot.Dump"},
 	{"Plan", "`ftctl rebalance --dry-run`, `ftctl plan show ID` for a plan that is waiting", "ft.Plan"},
 	{"Kept plan", "`ftctl plan show ID` for a stored plan that can be applied", "ft.StoredPlan"},
-	{"Status", "`ftctl status`", "ft.Status"},
+	{"Status", "`ftctl status`", "overview.Status"},
 	{"Guests", "`ftctl guests`", "ctl.guestsAnswer"},
 	{"Guest", "`ftctl status GUEST`", "ctl.guestAnswer"},
 	{"Unprotected", "`ftctl unprotect GUEST`", "wire.Unprotected"},
@@ -33,7 +33,7 @@ var outputs = []output{
 	{"Hosts", "`ftctl hosts`", "ctl.hostsAnswer"},
 	{"Pairs", "`ftctl pairs`, `ftctl unprotect --all`", "ctl.pairsAnswer"},
 	{"Groups", "`ftctl group list`", "ctl.groupsAnswer"},
-	{"Group", "`ftctl group show NAME`", "ft.GroupStatus"},
+	{"Group", "`ftctl group show NAME`", "overview.GroupStatus"},
 	{"Matrix", "`ftctl matrix`", "ctl.matrixAnswer"},
 	{"Operations", "`ftctl operations`", "wire.OperationList"},
 	{"Plans", "`ftctl plan list`; `ftctl plan show ID` prints a single entry for a finished plan", "ctl.plansAnswer"},
@@ -94,28 +94,28 @@ var outputs = []output{
 // contract lists, by Go type, the keys that other programs may rely on. They are always present, are never renamed and never
 // change their meaning. Later versions may omit any other key.
 var contract = map[string]string{
-	"ft.Snapshot":       "version policy hosts pairs rules",
-	"ft.Policy":         "separation approach weights limits",
-	"ft.Weights":        "cpu memory disk nic",
-	"ft.Limits":         "cluster host_out host_in domain_out domain_in",
-	"ft.Host":           "name labels capacity free state cordoned draining",
-	"ft.Labels":         "datacenter pod rack chassis",
-	"ft.Resources":      "cpu memory_mib disk_gib nic_mbps",
-	"ft.Pair":           "name mechanism primary secondary demand separation pinned copy_gib",
-	"ft.Instance":       "domain host",
-	"ft.Rule":           "name type members scope level",
-	"ft.Plan":           "version id snapshot approach compliance matrix moves unresolved steps",
-	"ft.BeforeAfter":    "before after",
-	"ft.Compliance":     "pairs compliant non_compliant unknown unprotected",
-	"ft.PlanMatrix":     "level domains before after",
-	"ft.Move":           "id pair domain from to kind with after wave reason",
-	"ft.Problem":        "pair code reason remedy",
-	"ft.PlanStep":       "moves matrix",
-	"ft.Status":         "version leader term view_age_s level summary matrix hosts pairs",
-	"ft.StatusMatrix":   "domains cells",
-	"ft.HostStatus":     "name labels fault_domain state capacity free ra cordoned draining",
-	"ft.InstanceStatus": "domain host fault_domain",
-	"ft.PairStatus":     "name mechanism primary secondary status reason",
+	"snapshot.Dump":           "version policy hosts pairs rules",
+	"ft.Policy":               "separation approach weights limits",
+	"ft.Weights":              "cpu memory disk nic",
+	"ft.Limits":               "cluster host_out host_in domain_out domain_in",
+	"ft.Host":                 "name labels capacity free state cordoned draining",
+	"ft.Labels":               "datacenter pod rack chassis",
+	"ft.Resources":            "cpu memory_mib disk_gib nic_mbps",
+	"ft.Pair":                 "name mechanism primary secondary demand separation pinned copy_gib",
+	"ft.Instance":             "domain host",
+	"ft.Rule":                 "name type members scope level",
+	"ft.Plan":                 "version id snapshot approach compliance matrix moves unresolved steps",
+	"ft.BeforeAfter":          "before after",
+	"ft.Compliance":           "pairs compliant non_compliant unknown unprotected",
+	"ft.PlanMatrix":           "level domains before after",
+	"ft.Move":                 "id pair domain from to kind with after wave reason",
+	"ft.Problem":              "pair code reason remedy",
+	"ft.PlanStep":             "moves matrix",
+	"overview.Status":         "version leader term view_age_s level summary matrix hosts pairs",
+	"overview.StatusMatrix":   "domains cells",
+	"overview.HostStatus":     "name labels fault_domain state capacity free ra cordoned draining",
+	"overview.InstanceStatus": "domain host fault_domain",
+	"overview.PairStatus":     "name mechanism primary secondary status reason",
 }
 
 // field is one JSON key of a type, with its description and the type of its value.
@@ -247,7 +247,7 @@ func source(e ast.Expr) string {
 
 // jsonForms maps a type with its own JSON methods to the struct that those methods encode. That struct declares the first keys,
 // and the type itself declares the rest.
-var jsonForms = map[string]string{"ft.Pair": "ft.pairJSON", "ft.PairStatus": "ft.pairStatusJSON"}
+var jsonForms = map[string]string{"ft.Pair": "ft.pairJSON", "overview.PairStatus": "overview.pairStatusJSON"}
 
 // fields returns the keys of a type in the order in which they are written.
 func (l *library) fields(name string) []field {
@@ -395,33 +395,34 @@ func qualified(pkg, name string) string {
 // publishedNames maps Go types to their names in the JSON Schema and in formats.md, where those differ. The published names
 // must not change, because other schemas may refer to them.
 var publishedNames = map[string]string{
-	"power.Results":          "PoweredGuests",
-	"ctl.routesAnswer":       "Ways",
-	"desired.Change":         "FileChange",
-	"desired.Problem":        "FileProblem",
-	"ft.ArchiveSpace":        "ArchiveRoom",
-	"ft.AuditInfo":           "Stamped",
-	"ft.FailoverRecord":      "ServeRecord",
-	"ft.GroupMemberStatus":   "GroupMemberLine",
-	"ft.GroupStatus":         "GroupLine",
-	"ft.GuestStatus":         "GuestLine",
-	"ft.Instance":            "Half",
-	"ft.InstanceStatus":      "HalfStatus",
-	"ft.LastKnownGuest":      "GuestNote",
-	"ft.LibvirtSnapshots":    "RestorePoints",
-	"ft.PairStatus":          "PairLine",
-	"ft.RecoveryInstance":    "Twin",
-	"ft.ReportVersion":       "Stamp",
-	"ft.StaleCopy":           "Leftover",
-	"ft.TestBootOutcome":     "BootRecord",
-	"planner.HostCapacity":   "HostRoom",
-	"planner.Route":          "Way",
-	"ui.PlanSummary":         "PlanLine",
-	"ui.PointsSpace":         "PointsRoom",
-	"wire.AuditedRequest":    "AuditRecord",
-	"wire.OperationResponse": "Operated",
-	"wire.PointSummary":      "PointLine",
-	"wire.PowerResponse":     "Powered",
+	"power.Results":              "PoweredGuests",
+	"ctl.routesAnswer":           "Ways",
+	"desired.Change":             "FileChange",
+	"desired.Problem":            "FileProblem",
+	"ft.ArchiveSpace":            "ArchiveRoom",
+	"ft.AuditInfo":               "Stamped",
+	"ft.FailoverRecord":          "ServeRecord",
+	"overview.GroupMemberStatus": "GroupMemberLine",
+	"overview.GroupStatus":       "GroupLine",
+	"overview.GuestStatus":       "GuestLine",
+	"ft.Instance":                "Half",
+	"overview.InstanceStatus":    "HalfStatus",
+	"ft.LastKnownGuest":          "GuestNote",
+	"ft.LibvirtSnapshots":        "RestorePoints",
+	"overview.PairStatus":        "PairLine",
+	"ft.RecoveryInstance":        "Twin",
+	"ft.ReportVersion":           "Stamp",
+	"overview.StaleCopy":         "Leftover",
+	"ft.TestBootOutcome":         "BootRecord",
+	"planner.HostCapacity":       "HostRoom",
+	"planner.Route":              "Way",
+	"snapshot.Dump":              "Snapshot",
+	"ui.PlanSummary":             "PlanLine",
+	"ui.PointsSpace":             "PointsRoom",
+	"wire.AuditedRequest":        "AuditRecord",
+	"wire.OperationResponse":     "Operated",
+	"wire.PointSummary":          "PointLine",
+	"wire.PowerResponse":         "Powered",
 }
 
 // formName returns the published name of a Go type, as used in formats.md and in the JSON Schema.
@@ -440,7 +441,7 @@ func formName(name string) string {
 // forms parses the types of all outputs, and of everything that they contain. It lists them in the library's seen field, in the
 // order in which formats.md describes them.
 func forms(root string) (*library, error) {
-	l, err := read(root, "cluster/api/published", "ft", "ft/wire", "planner", "monitor/doctor", "ctl", "ctl/ui", "ctl/backup", "operation", "operation/apply", "operation/disk", "operation/maintain", "operation/power", "operation/protect", "operation/restore", "ctl/selftest", "monitor/notify", "archive/restore",
+	l, err := read(root, "cluster/api/published", "ft", "ft/overview", "ft/snapshot", "ft/wire", "planner", "monitor/doctor", "ctl", "ctl/ui", "ctl/backup", "operation", "operation/apply", "operation/disk", "operation/maintain", "operation/power", "operation/protect", "operation/restore", "ctl/selftest", "monitor/notify", "archive/restore",
 		"operation/desired", "ft/incident", "ft/uptime", "monitor/summary")
 	if err != nil {
 		return nil, err

@@ -101,7 +101,7 @@ onwards, paths are relative to ´cluster.data_dir´ unless stated otherwise.
 // formatsTypes is the part of formats.md between the table of commands and the descriptions of the types.
 var formatsTypes = markdown(`
 For a guest that is not in a pair, ´ftctl unprotect´ prints ´{"unprotected": NAME}´. ´ftctl discard´ prints the stale copy that it deleted, as
-an object of the type ` + value{kind: "form", form: formName("ft.StaleCopy")}.String() + `. With ´--all´, it prints two lists of such objects, ´deleted´ and ´kept´.
+an object of the type ` + value{kind: "form", form: formName("overview.StaleCopy")}.String() + `. With ´--all´, it prints two lists of such objects, ´deleted´ and ´kept´.
 
 The JSON Schema also has a definition that accepts all results of a command, such as ´#/$defs/ftctl-rule-set´.
 

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/base/tier"
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -127,9 +127,9 @@ func TestApplyChangesOnlyWhatTheFileNames(t *testing.T) {
 	o.applies(exported, "--yes --wait=false", 0, `10 changes made\n`)
 	o.wantsExport(exported)
 	o.applies("guests: []\nrules:\nsettings: {}\n", "--yes", 0, `^nothing to do`)
-	o.awaitGuest("web-a", "two replicas", func(g *ft.GuestStatus) bool { return len(summary.SetOfGuest(g).InSync()) == 2 })
+	o.awaitGuest("web-a", "two replicas", func(g *overview.GuestStatus) bool { return len(summary.SetOfGuest(g).InSync()) == 2 })
 	// The file turns failovers off, so the guests stay degraded although their replicas are in sync.
-	o.awaitGuest("web-b", "its replica", (*ft.GuestStatus).IsReplicated)
+	o.awaitGuest("web-b", "its replica", (*overview.GuestStatus).IsReplicated)
 	o.await("a settled view", settled)
 
 	// Reversing the start order must not pass through a cycle.
@@ -155,7 +155,7 @@ guests: [{name: web-a, state: absent}]
 
 	// The export has the requested values even while a guest's host is lost.
 	o.power("host-b", false)
-	o.awaitGuest("web-b", "its loss", func(g *ft.GuestStatus) bool { return g.State == ft.ServiceDown })
+	o.awaitGuest("web-b", "its loss", func(g *overview.GuestStatus) bool { return g.State == overview.ServiceDown })
 	o.wantsExport(got)
 }
 

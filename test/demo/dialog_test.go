@@ -21,6 +21,7 @@ import (
 	"ftagent/internal/cluster/api/apitest"
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/monitor/webui/webuitest"
@@ -138,7 +139,7 @@ func (u webUser) does(view, title, choice string, selected ...string) {
 
 func (o *owner) awaitRest(guest string, host ft.HostID) {
 	o.t.Helper()
-	o.awaitGuest(guest, "its protection on "+string(host), func(g *ft.GuestStatus) bool {
+	o.awaitGuest(guest, "its protection on "+string(host), func(g *overview.GuestStatus) bool {
 		return g.Host == host && summary.DisplayStateOf(g) == summary.Protected && g.Reason+g.Detail == ""
 	})
 }
@@ -213,7 +214,7 @@ func TestOneConfirmationInTheWebUIIsEnough(t *testing.T) {
 	ann.does("?tab=placement", "Rebalance the cluster", "--switch")
 	ann.does(web, "Unprotect web-b", "")
 	o.types("protect web-b --yes")
-	o.awaitGuest("web-b", "its protection", func(g *ft.GuestStatus) bool { return summary.DisplayStateOf(g) == summary.Protected })
+	o.awaitGuest("web-b", "its protection", func(g *overview.GuestStatus) bool { return summary.DisplayStateOf(g) == summary.Protected })
 	ann.does("?tab=placement", "Pause all moves", "")
 	o.power(ann.awaits(web, `All guests</a> · <a href="[^"]*">([^<]*)`), false)
 	ann.does(web, "Fail over web-b", "")

@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 const guestsPerHost = 34
@@ -29,10 +30,10 @@ func tinyGuests(letter string) (all []ft.Guest) {
 }
 
 // protectedWhere returns a test of whether all guests are protected, and on hosts that isRight accepts.
-func protectedWhere(isRight func(ft.GuestStatus) bool) func(ft.Status) error {
-	return func(s ft.Status) error {
+func protectedWhere(isRight func(overview.GuestStatus) bool) func(overview.Status) error {
+	return func(s overview.Status) error {
 		for _, g := range s.Guests {
-			if g.Protection != ft.ProtectionLevelProtected || g.SwitchingTo != "" || !isRight(g) {
+			if g.Protection != overview.ProtectionLevelProtected || g.SwitchingTo != "" || !isRight(g) {
 				return fmt.Errorf("%+v", g)
 			}
 		}
@@ -89,7 +90,7 @@ func (d *virtualDemo) ftctl(line string) {
 	}
 }
 
-func (d *virtualDemo) await(what string, want func(ft.Status) error) {
+func (d *virtualDemo) await(what string, want func(overview.Status) error) {
 	d.t.Helper()
 	for began := time.Now(); ; time.Sleep(2 * time.Second) {
 		s, err := d.client.Status(d.t.Context())
@@ -134,7 +135,7 @@ func TestTheClusterReturnsToNormalAfterAPowerCut(t *testing.T) {
 		d.await("a leader", settled)
 		d.ftctl("config set auto.failback 10s protect.keep_stale 1s policy.limits.cluster 48 policy.limits.host_in 8 policy.limits.host_out 8 --yes")
 		d.ftctl("protect --all --yes")
-		isHome := func(g ft.GuestStatus) bool {
+		isHome := func(g overview.GuestStatus) bool {
 			return g.Host == ft.HostID("host-"+g.Name[len("vm-"):][:1]) && g.PreferredHost == g.Host && !g.Failback.Open()
 		}
 		d.await("the protection", protectedWhere(isHome))
@@ -142,10 +143,10 @@ func TestTheClusterReturnsToNormalAfterAPowerCut(t *testing.T) {
 		// The guests that have their replicas on host-f get new ones at once.
 		d.ftctl("config set protect.rebuild_after 10s --yes")
 		d.setPower("host-f", false)
-		d.await("the failovers and the new replicas", protectedWhere(func(g ft.GuestStatus) bool { return g.Host != "host-f" && g.Replica != "host-f" }))
+		d.await("the failovers and the new replicas", protectedWhere(func(g overview.GuestStatus) bool { return g.Host != "host-f" && g.Replica != "host-f" }))
 		d.setPower("host-f", true)
 		d.await("the failbacks", protectedWhere(isHome))
-		d.await("the removal of the stale copies", func(s ft.Status) error {
+		d.await("the removal of the stale copies", func(s overview.Status) error {
 			if len(s.StaleCopies) > 0 {
 				return fmt.Errorf("%d remain, such as %+v", len(s.StaleCopies), s.StaleCopies[0])
 			}

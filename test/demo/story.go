@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // These constants name the guest that the demo protects, and the place where it initially runs.
@@ -215,7 +216,7 @@ func beside(name string) (string, error) {
 }
 
 // await polls the cluster's status until want returns nil. what describes the awaited condition in the timeout error.
-func (s story) await(ctx context.Context, what string, want func(ft.Status) error) error {
+func (s story) await(ctx context.Context, what string, want func(overview.Status) error) error {
 	return until(ctx, what, func() error {
 		status, err := s.ask(ctx, "status -o json")
 		return judge(status, err, want)
@@ -223,8 +224,8 @@ func (s story) await(ctx context.Context, what string, want func(ft.Status) erro
 }
 
 // judge parses text as a JSON status and returns the result of want. If err is not nil, it returns err instead.
-func judge(text string, err error, want func(ft.Status) error) error {
-	var status ft.Status
+func judge(text string, err error, want func(overview.Status) error) error {
+	var status overview.Status
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &status)
 	}
@@ -254,7 +255,7 @@ func until(ctx context.Context, what string, try func() error) error {
 }
 
 // settled returns nil if there is a leader that has received reports from all six hosts.
-func settled(s ft.Status) error {
+func settled(s overview.Status) error {
 	if !s.Settled || len(s.Hosts) < len(hosts) {
 		return fmt.Errorf("%d hosts are known: %s", len(s.Hosts), s.Unsettled)
 	}
@@ -263,14 +264,14 @@ func settled(s ft.Status) error {
 
 // allRun returns nil if the cluster has settled, all hosts are alive, and all guests are running. Checking the guests is not
 // enough, because the guests of a dead host may all run elsewhere.
-func allRun(s ft.Status) error {
+func allRun(s overview.Status) error {
 	for _, h := range s.Hosts {
 		if h.State != ft.StateAlive {
 			return fmt.Errorf("%s is %v", h.Name, h.State)
 		}
 	}
 	for _, g := range s.Guests {
-		if g.State != ft.ServiceRunning {
+		if g.State != overview.ServiceRunning {
 			return fmt.Errorf("%s is %q", g.Name, g.State)
 		}
 	}
@@ -278,15 +279,15 @@ func allRun(s ft.Status) error {
 }
 
 // protected returns nil if the shop is running and protected.
-func protected(s ft.Status) error {
-	if g := shopIn(s); g.State != ft.ServiceRunning || g.Protection != ft.ProtectionLevelProtected {
+func protected(s overview.Status) error {
+	if g := shopIn(s); g.State != overview.ServiceRunning || g.Protection != overview.ProtectionLevelProtected {
 		return fmt.Errorf("%s is %q and %q: %s", shop, g.State, g.Protection, g.Reason)
 	}
 	return nil
 }
 
 // protectedElsewhere returns nil if the shop is protected, and neither the shop nor its replica is in its original rack.
-func protectedElsewhere(s ft.Status) error {
+func protectedElsewhere(s overview.Status) error {
 	if g := shopIn(s); slices.Contains(rackHosts(), g.Host) || slices.Contains(rackHosts(), g.Replica) {
 		return fmt.Errorf("%s still depends on rack %s", shop, shopRack)
 	}
@@ -295,7 +296,7 @@ func protectedElsewhere(s ft.Status) error {
 
 // protectedTwice returns nil if the shop is protected with two replicas in sync, and no plan is running. A new plan might not
 // count the second replica until the plan that resyncs it has finished.
-func protectedTwice(s ft.Status) error {
+func protectedTwice(s overview.Status) error {
 	if s.Run != nil && s.Run.Outcome == ft.RunRunning {
 		return fmt.Errorf("plan %s is running", s.Run.Plan)
 	}
@@ -305,8 +306,8 @@ func protectedTwice(s ft.Status) error {
 	return protected(s)
 }
 
-func shopIn(s ft.Status) (status ft.GuestStatus) {
-	if i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == shop }); i >= 0 {
+func shopIn(s overview.Status) (status overview.GuestStatus) {
+	if i := slices.IndexFunc(s.Guests, func(g overview.GuestStatus) bool { return g.Name == shop }); i >= 0 {
 		status = s.Guests[i]
 	}
 	return status

@@ -5,7 +5,7 @@ package main
 import (
 	"testing"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 func TestAVerificationOutlastsARestartAndASwitchover(t *testing.T) {
@@ -16,7 +16,7 @@ func TestAVerificationOutlastsARestartAndASwitchover(t *testing.T) {
 	o.types("protect web-b --to host-d --yes")
 	o.protectedOn("host-b")
 	o.types("verify web-b --yes", "stop web-b --yes")
-	o.awaitGuest("web-b", "web-b to be off", func(g *ft.GuestStatus) bool { return g.State == ft.ServiceOff })
+	o.awaitGuest("web-b", "web-b to be off", func(g *overview.GuestStatus) bool { return g.State == overview.ServiceOff })
 	o.types("start web-b --yes")
 	o.protectedOn("host-b")
 	o.wants("status web-b", verified)

@@ -18,6 +18,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/test/pagetest"
@@ -54,8 +55,8 @@ func TestBrowserActsOnAGuest(t *testing.T) {
 	ann.Finishes()
 	o.protectedOn("host-f")
 	ann.Does("Add replicas to web-b")
-	atRest := func(g *ft.GuestStatus) bool {
-		return g.State == ft.ServiceRunning && len(summary.SetOfGuest(g).InSync()) == 2 && g.Reason+g.Detail == ""
+	atRest := func(g *overview.GuestStatus) bool {
+		return g.State == overview.ServiceRunning && len(summary.SetOfGuest(g).InSync()) == 2 && g.Reason+g.Detail == ""
 	}
 	o.awaitGuest("web-b", "two replicas", atRest)
 	verifiesByKeyboard(t, ann)
@@ -143,7 +144,7 @@ func TestBrowserTellsWhatADrainAndItsCancellationDo(t *testing.T) {
 	var drain sync.WaitGroup
 	drain.Go(func() { o.run("drain host-d --yes") })
 	var plan string
-	o.await("the plan of the drain", func(s ft.Status) error {
+	o.await("the plan of the drain", func(s overview.Status) error {
 		if s.Run == nil || s.Run.Outcome != ft.RunRunning {
 			return errors.New("no plan is running")
 		}
@@ -205,7 +206,7 @@ func TestBrowserActsOnHostsAndPlans(t *testing.T) {
 	bob.Chooses("--abort-running")
 	bob.Finishes()
 	bob.Sees("#ended li:has(.done)", "drain host-b with its guests")
-	o.await("the end of the aborted migrations", func(s ft.Status) error {
+	o.await("the end of the aborted migrations", func(s overview.Status) error {
 		if s.Run.Outcome == ft.RunRunning {
 			return errors.New("the plan is running")
 		}

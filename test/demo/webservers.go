@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // The chapters in this file are about the guests other than the shop, which exist only on the simulated hosts.
@@ -42,9 +43,9 @@ func (s story) sumUp(ctx context.Context) error {
 }
 
 // allProtected returns nil if every guest except scratch is protected without any remark in its status, and no plan is running.
-func allProtected(s ft.Status) error {
+func allProtected(s overview.Status) error {
 	for _, g := range s.Guests {
-		healthy := g.Protection == ft.ProtectionLevelProtected && g.Reason+g.Detail == ""
+		healthy := g.Protection == overview.ProtectionLevelProtected && g.Reason+g.Detail == ""
 		if !healthy && g.Name != scratch {
 			return fmt.Errorf("%s is %q: %s", g.Name, g.Protection, g.Reason)
 		}
@@ -56,7 +57,7 @@ func allProtected(s ft.Status) error {
 }
 
 // allSafeToDiscard returns nil if ftctl discard --all would delete every stale copy.
-func allSafeToDiscard(s ft.Status) error {
+func allSafeToDiscard(s overview.Status) error {
 	for _, old := range s.StaleCopies {
 		if !old.Safe {
 			return fmt.Errorf("the copy of %s on %s would be kept: %s", old.Name, old.Host, old.Reason)
@@ -65,7 +66,7 @@ func allSafeToDiscard(s ft.Status) error {
 	return nil
 }
 
-func noStaleCopies(s ft.Status) error {
+func noStaleCopies(s overview.Status) error {
 	if len(s.StaleCopies) > 0 {
 		return fmt.Errorf("a stale copy of %s remains on %s", s.StaleCopies[0].Name, s.StaleCopies[0].Host)
 	}

@@ -17,6 +17,7 @@ import (
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -50,11 +51,11 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 
 	o.types("pause") // so that it stays down until its owner acts
 	o.power("host-f", false)
-	o.awaitGuest("web-b", "the offer of a failover", func(g *ft.GuestStatus) bool { return g.Recovery == ft.RecoveryConfirm && g.Cause != "" })
+	o.awaitGuest("web-b", "the offer of a failover", func(g *overview.GuestStatus) bool { return g.Recovery == overview.RecoveryConfirm && g.Cause != "" })
 	o.wants("status", `web-b is down\. .*\n +ftctl failover web-b\n`)
 	o.isRefused("switch web-b --yes", "doctor", "ok-to-stop host-d")
 	o.types("failover --all --dry-run", "failover web-b --yes")
-	o.awaitGuest("web-b", "the advice to resume", func(g *ft.GuestStatus) bool { return g.Help.Line == "ftctl resume" })
+	o.awaitGuest("web-b", "the advice to resume", func(g *overview.GuestStatus) bool { return g.Help.Line == "ftctl resume" })
 	o.wants("explain web-b", `^PAUSED `)
 	o.types("resume")
 	o.power("host-f", true)
@@ -66,7 +67,7 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 	o.types("events", "rebalance --dry-run", "plan show", "plan list", "migrations", "history", "history web-b", "unprotect --all --dry-run")
 	o.wants("protect web-a --replicas 2 --yes", `(?ms)^Copying .*^Copying .*by 2 replicas`)
 	o.types("stop web-a --yes")
-	o.awaitGuest("web-a", "web-a to be off", func(g *ft.GuestStatus) bool { return g.State == ft.ServiceOff })
+	o.awaitGuest("web-a", "web-a to be off", func(g *overview.GuestStatus) bool { return g.State == overview.ServiceOff })
 	o.wants("explain web-a", `^web-a is shut off, `)
 	o.wants("suspend-mirror web-a -- echo copied", `^copied\n$`)
 	o.wants("suspend-mirror web-a --begin", `^web-a is shut off, `)
@@ -149,7 +150,7 @@ func (o *owner) look() {
 		page, _ := get("http://" + o.room.page.Addr().String() + path)
 		o.reads("the page", page)
 	}
-	var s ft.Status
+	var s overview.Status
 	if said, _ := o.run("status -o json"); json.Unmarshal([]byte(said), &s) == nil {
 		for _, c := range summary.Conditions(&s, time.Now()) {
 			o.reads("a notification", strings.ReplaceAll(c.Text, ". ", ".\n")) // that of a host has the messages of all its guests
@@ -224,7 +225,7 @@ func (o *owner) power(host string, on bool) {
 	}
 }
 
-func (o *owner) await(what string, want func(ft.Status) error) {
+func (o *owner) await(what string, want func(overview.Status) error) {
 	o.t.Helper()
 	if err := until(o.t.Context(), what, func() error { said, _ := o.run("status -o json"); return judge(said, nil, want) }); err != nil {
 		o.t.Fatal(err)
@@ -232,9 +233,9 @@ func (o *owner) await(what string, want func(ft.Status) error) {
 	o.look()
 }
 
-func (o *owner) awaitGuest(name, what string, want func(*ft.GuestStatus) bool) {
+func (o *owner) awaitGuest(name, what string, want func(*overview.GuestStatus) bool) {
 	o.t.Helper()
-	o.await(what, func(s ft.Status) error {
+	o.await(what, func(s overview.Status) error {
 		if g := summary.Find(&s, name)[0]; !want(g) {
 			return fmt.Errorf("%+v", g)
 		}
@@ -244,8 +245,8 @@ func (o *owner) awaitGuest(name, what string, want func(*ft.GuestStatus) bool) {
 
 func (o *owner) protectedOn(host ft.HostID) {
 	o.t.Helper()
-	o.await("its protection", func(s ft.Status) error {
-		if !slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool {
+	o.await("its protection", func(s overview.Status) error {
+		if !slices.ContainsFunc(s.Guests, func(g overview.GuestStatus) bool {
 			return g.Host == host && summary.DisplayStateOf(&g) == summary.Protected && g.Detail == ""
 		}) {
 			return fmt.Errorf("%+v", summary.Find(&s, "web-b")[0])

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Fill sets every serialised field of the value that v points to, so that all keys appear in its JSON. A slice or a map gets
@@ -81,7 +82,7 @@ func (f *filler) fields(v reflect.Value) {
 		l.More, _ = l.More.With("power", "a", "b") // a valid label
 	}
 	switch v.Addr().Interface().(type) {
-	case *ft.Pair, *ft.PairStatus: // They write the first secondary under one key, and the rest under another.
+	case *ft.Pair, *overview.PairStatus: // They write the first secondary under one key, and the rest under another.
 		list := v.FieldByName("Secondaries")
 		list.Set(reflect.MakeSlice(list.Type(), 2, 2))
 		f.fill(list.Index(0), "secondary")

@@ -17,6 +17,7 @@ import (
 
 	"ftagent/internal/archive/store"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 const (
@@ -111,7 +112,7 @@ func (a *archiveBench) shell(script string, args ...string) {
 func (a *archiveBench) awaitReplica() {
 	eventually(a.b, 3*time.Minute, "a protected guest", func() error {
 		l, err := realLine()
-		if err == nil && l.Protection != ft.ProtectionLevelProtected {
+		if err == nil && l.Protection != overview.ProtectionLevelProtected {
 			err = fmt.Errorf("%+v", l)
 		}
 		return err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // shopApplication is an application of three guests without a system, on three hosts. app starts after db.
@@ -53,7 +54,7 @@ func (s *shopApplication) awaitProtected() {
 	eventually(s.t, 3*time.Minute, "three protected guests", func() error {
 		status, err := realStatus()
 		for _, g := range status.Guests {
-			if s.hosts[g.Name] = g.Host; g.State != ft.ServiceRunning || !g.IsReplicated() {
+			if s.hosts[g.Name] = g.Host; g.State != overview.ServiceRunning || !g.IsReplicated() {
 				return fmt.Errorf("%+v", g)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // The guests of a rehearsal test boot into a shell on their serial console. Only their copies bring their interfaces up.
@@ -77,7 +78,7 @@ func newRehearsalSite(t *testing.T) rehearsalSite {
 	return s
 }
 
-func (s rehearsalSite) status() (status ft.Status) {
+func (s rehearsalSite) status() (status overview.Status) {
 	out, _, _ := ftctl(s.t, "host-a", "status", "-o", "json")
 	if err := json.Unmarshal([]byte(out), &status); err != nil {
 		fatalf(s.t, "the status: %v\n%s", err, out)
@@ -214,7 +215,7 @@ func (s rehearsalSite) wantCopyWithNewMAC() {
 	t := s.t
 	t.Log(must(t, "restore", "db", "--as", "test", "--network", "br0", "--boot-files", guestFiles, "--yes"))
 	guests := s.status().Guests
-	at := guests[slices.IndexFunc(guests, func(g ft.GuestStatus) bool { return g.Name == "ftagent-restored-test" })].Host
+	at := guests[slices.IndexFunc(guests, func(g overview.GuestStatus) bool { return g.Name == "ftagent-restored-test" })].Host
 	onBridge := regexp.MustCompile(`br0 +virtio +(\S+)`)
 	copied := onBridge.FindStringSubmatch(lab(t, "virsh", string(at), "domiflist", "ftagent-restored-test"))
 	original := onBridge.FindStringSubmatch(lab(t, "virsh", "host-a", "domiflist", "db"))

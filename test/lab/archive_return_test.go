@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 var siteHosts = []ft.HostID{"host-a", "host-b", "host-c", "host-d", "host-e"}
@@ -55,7 +56,7 @@ func TestASiteReturnsFromTheArchive(t *testing.T) {
 	g.wantAlarm(ft.AlarmAway, true)
 	g.sh("virsh destroy " + recoveryInstanceName)
 	<-time.After(30 * time.Second) // in which a start or a failover would come
-	if t.Log(must(t, "status"), must(t, "status", realName)); (&realGuest{t: t}).line().State == ft.ServiceRunning {
+	if t.Log(must(t, "status"), must(t, "status", realName)); (&realGuest{t: t}).line().State == overview.ServiceRunning {
 		fatalf(t, "the cluster has started the original")
 	}
 	asLeft := pointNow(t)

@@ -17,6 +17,7 @@ import (
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // rarePoints leaves the points to the test.
@@ -100,7 +101,7 @@ func (g *idleGuest) loseHost() { failOverFrom(g.t, g.host) }
 func failOverFrom(t *testing.T, host ft.HostID) {
 	lab(t, "crash", string(host))
 	eventually(t, 3*time.Minute, "the failover", func() error {
-		if l, err := realLine(); err != nil || l.Host == host || l.State != ft.ServiceRunning {
+		if l, err := realLine(); err != nil || l.Host == host || l.State != overview.ServiceRunning {
 			return fmt.Errorf("%+v: %w", l, err)
 		}
 		return nil

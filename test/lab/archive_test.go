@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // archivedWriter is the guest db, which runs guest/writer.s, and its archive.
@@ -157,7 +158,7 @@ func TestAnArchive(t *testing.T) {
 	s.goesOnAfter("a failover", realName, 2, func() {
 		lab(t, "crash", "host-c")
 		eventually(t, 3*time.Minute, "the failover", func() error {
-			if l, err := realLine(); err != nil || l.Host != "host-a" || l.State != ft.ServiceRunning {
+			if l, err := realLine(); err != nil || l.Host != "host-a" || l.State != overview.ServiceRunning {
 				return fmt.Errorf("%+v: %w", l, err)
 			}
 			return nil

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Ten guests are started, switched over and backed up while eight other processes compete for each CPU, as after a power failure.
@@ -120,7 +120,7 @@ func inParallel(t *testing.T, guests []string, command func(guest string) []stri
 
 // generations returns the generation of each guest's replica. A guest that has lost its replica gets one with a higher generation.
 func (m *manyGuests) generations() map[string]int {
-	var s ft.Status
+	var s overview.Status
 	eventually(m.t, time.Minute, "a status", func() (err error) { s, err = status(m.t, "host-a"); return err })
 	all := map[string]int{}
 	for _, p := range s.Pairs {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // lack takes a part away from a host; "nothing" gives it back.
@@ -42,7 +43,7 @@ func awaitWebOn(t *testing.T, at ft.HostID) {
 }
 
 // awaitStartError returns the line of web once the status has libvirt's reason.
-func awaitStartError(t *testing.T, reason string) (entry ft.GuestStatus) {
+func awaitStartError(t *testing.T, reason string) (entry overview.GuestStatus) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "libvirt's reason in the status", func() error {
 		s, err := status(t, "host-a")
@@ -104,7 +105,7 @@ func TestAFailedStartOnSharedStorageKeepsTheReplica(t *testing.T) {
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")
 	rebootWithout(t, "host-b", "bridge")
-	if status := awaitStartError(t, "br0"); status.Replica != "host-c" || status.Recovery != ft.RecoveryRepair {
+	if status := awaitStartError(t, "br0"); status.Replica != "host-c" || status.Recovery != overview.RecoveryRepair {
 		errorf(t, "%+v: want it to wait for its host, with a current replica", status)
 	}
 	lack(t, "host-b", "nothing")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // heal repairs everything, withdraws the operator's drains, and waits until the cluster has settled by itself.
@@ -29,7 +30,7 @@ func (c *chaos) heal(t *testing.T) {
 	for _, h := range hosts { // guests that could not be started again in time
 		c.reviveOn(t.Context(), h)
 	}
-	var s ft.Status
+	var s overview.Status
 	eventually(t, 3*time.Minute, "a settled cluster without alarms in which nothing runs", func() (err error) {
 		s, err = status(t, "host-b")
 		if err == nil && (!s.Settled || len(alarms(s)) > 0 || s.Run != nil && s.Run.Outcome == ft.RunRunning) {
@@ -75,7 +76,7 @@ func (c *chaos) check(t *testing.T) {
 			t.Errorf("pair %s: %+v, want both halves", p.Name, p)
 			continue
 		}
-		for _, instance := range []*ft.InstanceStatus{p.Primary, p.FirstSecondary()} {
+		for _, instance := range []*overview.InstanceStatus{p.Primary, p.FirstSecondary()} {
 			if got := at[instance.Domain]; len(got) != 1 || got[0] != instance.Host {
 				t.Errorf("%s is on %v, and ftctl says on %s", instance.Domain, got, instance.Host)
 			}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // blow is a fault that begins at a given time and is repaired some time later.
@@ -152,7 +153,7 @@ func command2(h ft.HostID, what [2]string) error {
 func (c *chaos) fine(ctx context.Context, h ft.HostID) bool {
 	s, err := c.status(ctx)
 	return err == nil && !slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Host == h && a.Code != ft.AlarmSameName }) &&
-		slices.ContainsFunc(s.Hosts, func(k ft.HostStatus) bool { return k.Name == h && k.State == ft.StateAlive })
+		slices.ContainsFunc(s.Hosts, func(k overview.HostStatus) bool { return k.Name == h && k.State == ft.StateAlive })
 }
 
 // succession measures the time until another host leads and, if a plan was running, until the new leader's first order.

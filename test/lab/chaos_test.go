@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // TestChaos rebalances back and forth while random faults of every kind happen. Then it repairs everything and checks
@@ -130,7 +131,7 @@ func (c *chaos) whole() []ft.HostID {
 }
 
 // status asks the first host that answers.
-func (c *chaos) status(ctx context.Context) (s ft.Status, err error) {
+func (c *chaos) status(ctx context.Context) (s overview.Status, err error) {
 	err = fmt.Errorf("every host has a fault")
 	for _, h := range c.whole() {
 		cl, failed := client(h)

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // A COLO pair and a replicated pair each have both instances in one rack. A rebalance moves both secondaries, and drains move
@@ -169,7 +170,7 @@ func (p *protectedGuest) failover(t *testing.T, w *prober) {
 }
 
 // crashed does that without asking QEMU first.
-func (p *protectedGuest) crashed(t *testing.T, w *prober, was ft.PairStatus) {
+func (p *protectedGuest) crashed(t *testing.T, w *prober, was overview.PairStatus) {
 	t.Helper()
 	lab(t, "crash", string(was.Primary.Host))
 	crashed := time.Now()
@@ -343,7 +344,7 @@ func (p *protectedGuest) alone(t *testing.T) {
 }
 
 // line returns the line of a pair in ftctl status.
-func (p *protectedGuest) line(t *testing.T, pair string) (entry ft.PairStatus) {
+func (p *protectedGuest) line(t *testing.T, pair string) (entry overview.PairStatus) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "a status with "+pair, func() error {
 		s, err := status(t, p.at)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -114,7 +115,7 @@ func differingRows(t *testing.T) (rows []string) {
 	_, section, _ := strings.Cut(strings.ReplaceAll(string(page), "`", ""), "\n## What differs for a protected guest\n")
 	_, table, _ := strings.Cut(section, " --- |\n")
 	table, _, _ = strings.Cut(table, "\n\n")
-	listed := summary.Differences(&ft.GuestStatus{Name: "web", Kind: "mirror"})
+	listed := summary.Differences(&overview.GuestStatus{Name: "web", Kind: "mirror"})
 	for i, line := range strings.Split(table, "\n") {
 		row, _, _ := strings.Cut(strings.TrimPrefix(line, "| "), " |")
 		if rows = append(rows, row); differences[row] == nil {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -267,7 +268,7 @@ func (f failure) test(t *testing.T) {
 			return nil
 		})
 	}
-	var s ft.Status
+	var s overview.Status
 	eventually(t, 3*time.Minute, "six compliant pairs, no alarm, nothing that runs", func() (err error) {
 		if s, err = status(t, "host-f"); err == nil && (s.Summary.Compliant != 6 || len(alarms(s)) > 0 || !s.Settled || s.Run.Outcome == ft.RunRunning) {
 			err = fmt.Errorf("%+v %+v %+v %s", s.Summary, s.Run, alarms(s), s.Unsettled)
@@ -276,7 +277,7 @@ func (f failure) test(t *testing.T) {
 	})
 	at := places(t, "--state-running")
 	for _, p := range s.Pairs {
-		for _, instance := range []*ft.InstanceStatus{p.Primary, p.FirstSecondary()} {
+		for _, instance := range []*overview.InstanceStatus{p.Primary, p.FirstSecondary()} {
 			if got := at[instance.Domain]; len(got) != 1 || got[0] != instance.Host {
 				t.Errorf("%s runs on %v, and ftctl says on %s", instance.Domain, got, instance.Host)
 			}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // alarm waits until the status shows an alarm with this code and text.
@@ -262,7 +263,7 @@ func TestMetadataFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if i := slices.IndexFunc(s.Pairs, func(p ft.PairStatus) bool { return p.Name == "vm-1" }); i < 0 || s.Pairs[i].Status != ft.PairConflict {
+	if i := slices.IndexFunc(s.Pairs, func(p overview.PairStatus) bool { return p.Name == "vm-1" }); i < 0 || s.Pairs[i].Status != ft.PairConflict {
 		t.Errorf("vm-1: %+v, want conflict", s.Pairs)
 	}
 	mark("host-b", "vm-1s", `<pair name="vm-1"/>`)

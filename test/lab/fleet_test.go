@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // All six hosts are restarted, one after the other, while guests serve and the leader dies on the way. The mirrored guest
@@ -180,7 +181,7 @@ func leaderDies(t *testing.T, done int) ft.HostID {
 }
 
 // anyStatus asks the hosts in turn, except one, until one knows a leader.
-func anyStatus(t *testing.T, not ft.HostID) (s ft.Status, err error) {
+func anyStatus(t *testing.T, not ft.HostID) (s overview.Status, err error) {
 	err = errors.New("no host answers")
 	for _, h := range hosts {
 		if h == not {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // dir is the state directory of the tests' own lab. A lab that a user has running is left alone. Runs with different
@@ -125,10 +126,10 @@ func must(t testing.TB, args ...string) string {
 	return out
 }
 
-func status(t testing.TB, at ft.HostID) (ft.Status, error) {
+func status(t testing.TB, at ft.HostID) (overview.Status, error) {
 	t.Helper()
 	out, errs, code := ftctl(t, at, "status", "-o", "json")
-	var s ft.Status
+	var s overview.Status
 	if code != 0 {
 		return s, fmt.Errorf("ftctl status on %s: exit %d: %s", at, code, errs)
 	}
@@ -155,9 +156,9 @@ func eventually(t testing.TB, within time.Duration, what string, try func() erro
 }
 
 // settled waits until the agent of a host returns a settled view in which all six hosts are alive.
-func settled(t testing.TB, at ft.HostID) ft.Status {
+func settled(t testing.TB, at ft.HostID) overview.Status {
 	t.Helper()
-	var s ft.Status
+	var s overview.Status
 	eventually(t, 2*time.Minute, "a settled leader", func() (err error) {
 		if s, err = status(t, at); err != nil {
 			return err
@@ -180,7 +181,7 @@ func settled(t testing.TB, at ft.HostID) ft.Status {
 }
 
 // placed starts an agent on every host, and starts the guests of an example that are not where they belong.
-func placed(t testing.TB, example string) ft.Status {
+func placed(t testing.TB, example string) overview.Status {
 	t.Helper()
 	lab(t, "mend")
 	stand(t)
@@ -240,7 +241,7 @@ func tellPlan(t testing.TB) {
 
 // alarms returns the alarms that must clear soon. The alarm about two hosts with one name is left out: it stays for
 // some minutes after the second host has gone.
-func alarms(s ft.Status) []ft.Alarm {
+func alarms(s overview.Status) []ft.Alarm {
 	return slices.DeleteFunc(slices.Clone(s.Alarms), func(a ft.Alarm) bool { return a.Code == ft.AlarmSameName })
 }
 

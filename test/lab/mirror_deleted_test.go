@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Somebody deletes the definition of a mirrored guest by mistake, first after it was stopped, then while it runs. It starts from its
@@ -55,7 +56,7 @@ func TestDestroyAndCreate(t *testing.T) {
 	onlyHosts(t, 3, "")
 	g := newIdle(t, onBridge)
 	template := without(templateOf(t, "host-b", "web"), "<uuid>", "</uuid>")
-	lists := func(state ft.Service, deleted int) (s ft.Status) {
+	lists := func(state overview.Service, deleted int) (s overview.Status) {
 		t.Helper()
 		eventually(t, time.Minute, "one guest and no alarm", func() (err error) {
 			if s, err = status(t, g.at); err == nil && (len(s.Guests) != 1 || s.Guests[0].State != state || len(s.Deleted) != deleted || len(s.Alarms) > 0) {
@@ -68,12 +69,12 @@ func TestDestroyAndCreate(t *testing.T) {
 	for i, replica := range []ft.HostID{"host-a", "host-c"} {
 		lab(t, "exec", "host-b", "sh", "-ec", `virsh pool-refresh default; virsh destroy web; virsh undefine web --nvram; virsh vol-delete web.qcow2 default
 			virsh vol-create-as default web.qcow2 64M --format qcow2; echo "$0" | virsh define /dev/fd/0; virsh autostart web; virsh start web`, template)
-		lists(ft.ServiceRunning, i+1)
+		lists(overview.ServiceRunning, i+1)
 		g.types("protect", "web", "--kind", "mirror", "--yes")
-		g.copied(t, lists(ft.ServiceRunning, 1).Guests[0].Pair, replica)
+		g.copied(t, lists(overview.ServiceRunning, 1).Guests[0].Pair, replica)
 		t.Log(g.ftctl(t, "guests", "--exit-code"), g.ftctl(t, "check"))
 	}
-	g.ftctl(t, "unprotect", lists(ft.ServiceRunning, 1).Deleted[0].UUID, "--yes")
+	g.ftctl(t, "unprotect", lists(overview.ServiceRunning, 1).Deleted[0].UUID, "--yes")
 	if left := lab(t, "exec", "host-a", "sh", "-c", "virsh -q list --all; ls /var/lib/libvirt/images"); strings.Contains(left, "web") {
 		errorf(t, "left on host-a: %s", left)
 	}
@@ -81,7 +82,7 @@ func TestDestroyAndCreate(t *testing.T) {
 	g.write("host-b")
 	lab(t, "exec", "host-b", "sh", "-ec", "virsh destroy web; rm /etc/libvirt/qemu/web.xml")
 	lab(t, "daemon", "host-b", "restart")
-	lists(ft.ServiceUnknown, 0)
+	lists(overview.ServiceUnknown, 0)
 	if out, _, code := ftctl(t, g.at, "check"); code == 0 {
 		errorf(t, "a guest is missing, and ftctl check says %s", out)
 	}

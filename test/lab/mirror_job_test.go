@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // withoutQuorum gives the next QEMUs of a host only the block drivers of RHEL 9, until the test ends or the host boots.
@@ -43,11 +44,11 @@ func methodOn(t *testing.T, h ft.HostID) ft.Method {
 }
 
 // shown waits until the status says something of the guest.
-func (g *requiredGuest) shown(t *testing.T, what string, is func(ft.GuestStatus) bool) {
+func (g *requiredGuest) shown(t *testing.T, what string, is func(overview.GuestStatus) bool) {
 	t.Helper()
 	eventually(t, 3*time.Minute, what, func() error {
 		s, err := status(t, g.at)
-		if err == nil && !slices.ContainsFunc(s.Guests, func(l ft.GuestStatus) bool { return l.Name == upgradedName && is(l) }) {
+		if err == nil && !slices.ContainsFunc(s.Guests, func(l overview.GuestStatus) bool { return l.Name == upgradedName && is(l) }) {
 			err = fmt.Errorf("%+v", s.Guests)
 		}
 		return err
@@ -58,8 +59,8 @@ func (g *requiredGuest) shown(t *testing.T, what string, is func(ft.GuestStatus)
 func (g *requiredGuest) isMirrored(t *testing.T) {
 	t.Helper()
 	want := methodOn(t, g.host)
-	g.shown(t, "protection by the "+string(want), func(l ft.GuestStatus) bool {
-		return l.Protection == ft.ProtectionLevelProtected && l.Host == g.host && l.Replica == g.replica && l.Method == want
+	g.shown(t, "protection by the "+string(want), func(l overview.GuestStatus) bool {
+		return l.Protection == overview.ProtectionLevelProtected && l.Host == g.host && l.Replica == g.replica && l.Method == want
 	})
 	if out := g.ftctl(t, "status", upgradedName); !strings.Contains(out, string(want)) {
 		errorf(t, "the status does not name the %s:\n%s", want, out)

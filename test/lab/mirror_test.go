@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // A typical guest, with UEFI and an I/O thread, gets a replica of its disks on another host while it runs. A drain moves
@@ -259,7 +260,7 @@ func (p *protectedGuest) mirrored(t *testing.T, at ft.HostID) ft.HostID {
 // copied does that for any guest.
 func (p *protectedGuest) copied(t *testing.T, name string, at ft.HostID) ft.HostID {
 	t.Helper()
-	var status ft.PairStatus
+	var status overview.PairStatus
 	eventually(t, 2*time.Minute, "a current replica of "+name, func() error {
 		status = p.line(t, name)
 		if status.Status != ft.PairCompliant || status.Mechanism != ft.MechanismMirror || len(status.Secondaries) == 0 || at != "" && status.FirstSecondary().Host != at ||

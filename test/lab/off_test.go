@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // A guest that is off is protected, loses its replica, gets another, is changed and moved, and then starts with all its data. A second
@@ -97,12 +98,12 @@ func (r *row) protectOff() error {
 func (r *row) restsProtected() error { return soon(r.checkRests) }
 
 func (r *row) checkRests() error {
-	var s ft.Status
+	var s overview.Status
 	out, err := outputOf(bin("ftctl"), "--socket", socket("host-a"), "status", "-o", "json")
 	if err := errors.Join(err, json.Unmarshal([]byte(out), &s)); err != nil {
 		return err
 	}
-	i := slices.IndexFunc(s.Pairs, func(l ft.PairStatus) bool { return l.Name == r.name })
+	i := slices.IndexFunc(s.Pairs, func(l overview.PairStatus) bool { return l.Name == r.name })
 	if i < 0 {
 		return errors.New("ftctl status does not show it")
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // protectedGuest is a guest named web that serves clients, and its COLO pair. Tests control it with ftctl alone.
@@ -149,7 +150,7 @@ func (p *protectedGuest) protect(t *testing.T, to ft.HostID) {
 }
 
 // protected waits until the pair is protected, according to both ftctl and QEMU.
-func (p *protectedGuest) protected(t *testing.T) (status ft.PairStatus) {
+func (p *protectedGuest) protected(t *testing.T) (status overview.PairStatus) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "the pair protected", func() error {
 		status = p.line(t, "web")
@@ -162,7 +163,7 @@ func (p *protectedGuest) protected(t *testing.T) (status ft.PairStatus) {
 }
 
 // inLockStep fails unless the QEMUs of a protected pair agree with its status.
-func inLockStep(t *testing.T, status ft.PairStatus) error {
+func inLockStep(t *testing.T, status overview.PairStatus) error {
 	t.Helper()
 	all := instances(t)
 	for h, instance := range all { // a secondary that still waits for a lost primary: an alarm reports it

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // psql is the command of a client. It waits for a slow guest, but not for one whose kernel is silent for 15 s.
@@ -155,7 +156,7 @@ func (g *realGuest) watchStatus(ctx context.Context, r *stepResult) {
 		}
 		l, _ := realLineIn(s) // one that is not listed is not protected
 		switch {
-		case l.Protection == ft.ProtectionLevelProtected:
+		case l.Protection == overview.ProtectionLevelProtected:
 		case err != nil, !s.Settled && time.Since(elected) < hearsAllWithin:
 			r.unanswered += time.Since(last)
 		default:

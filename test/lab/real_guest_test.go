@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 const (
@@ -109,7 +110,7 @@ func (g *realGuest) ssh(script string) string {
 }
 
 // realStatus returns the output of ftctl status. It asks another host if realAsks does not answer.
-func realStatus() (s ft.Status, err error) {
+func realStatus() (s overview.Status, err error) {
 	for _, h := range []ft.HostID{realAsks, "host-d"} {
 		var out []byte
 		if out, err = exec.Command(bin("ftctl"), "--socket", socket(h), "status", "-o", "json").Output(); json.Unmarshal(out, &s) == nil {
@@ -120,23 +121,23 @@ func realStatus() (s ft.Status, err error) {
 }
 
 // realLine returns the guest's line in it.
-func realLine() (ft.GuestStatus, error) {
+func realLine() (overview.GuestStatus, error) {
 	s, err := realStatus()
 	if err != nil {
-		return ft.GuestStatus{}, err
+		return overview.GuestStatus{}, err
 	}
 	return realLineIn(s)
 }
 
-func realLineIn(s ft.Status) (ft.GuestStatus, error) {
-	i := slices.IndexFunc(s.Guests, func(l ft.GuestStatus) bool { return l.Name == realName })
+func realLineIn(s overview.Status) (overview.GuestStatus, error) {
+	i := slices.IndexFunc(s.Guests, func(l overview.GuestStatus) bool { return l.Name == realName })
 	if i < 0 {
-		return ft.GuestStatus{}, errors.New("ftctl status does not list it")
+		return overview.GuestStatus{}, errors.New("ftctl status does not list it")
 	}
 	return s.Guests[i], nil
 }
 
-func (g *realGuest) line() (l ft.GuestStatus) {
+func (g *realGuest) line() (l overview.GuestStatus) {
 	g.t.Helper()
 	eventually(g.t, time.Minute, "the guest's line", func() (err error) { l, err = realLine(); return err })
 	return l
@@ -146,7 +147,7 @@ func (g *realGuest) awaitProtection() {
 	g.t.Helper()
 	eventually(g.t, 15*time.Minute, "a protected guest", func() error {
 		l, err := realLine()
-		if err == nil && (l.State != ft.ServiceRunning || l.Protection != ft.ProtectionLevelProtected || len(l.Replicas) != l.Wanted || ft.CountInSync(l.Replicas) != l.Wanted) {
+		if err == nil && (l.State != overview.ServiceRunning || l.Protection != overview.ProtectionLevelProtected || len(l.Replicas) != l.Wanted || ft.CountInSync(l.Replicas) != l.Wanted) {
 			err = fmt.Errorf("%+v", l)
 		}
 		return err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // The real guest has two replicas on five hosts, which all vote. It is protected at every moment, and keeps its client, while all
@@ -52,7 +53,7 @@ func TestARealGuestWithTwoReplicas(t *testing.T) {
 }
 
 // hostsOfLine returns the hosts of a guest and its replicas, sorted.
-func hostsOfLine(l ft.GuestStatus) []ft.HostID {
+func hostsOfLine(l overview.GuestStatus) []ft.HostID {
 	all := []ft.HostID{l.Host, l.Replica}
 	for _, r := range l.Replicas {
 		all = append(all, r.Host)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // realSteps is the story of the real guest. Each step begins and ends with a protected guest.
@@ -99,7 +100,7 @@ func (g *realGuest) moveTo(to ft.HostID) {
 func (g *realGuest) stopAndStart() {
 	g.bootsAfter(func() {
 		g.t.Log(g.ftctl("stop", realName, "--yes"))
-		if l := g.line(); l.State != ft.ServiceOff {
+		if l := g.line(); l.State != overview.ServiceOff {
 			errorf(g.t, "got %+v, want it off", l)
 		}
 		g.t.Log(g.ftctl("check"), g.ftctl("start", realName))
@@ -125,7 +126,7 @@ func (g *realGuest) loseReplica() {
 	lab(g.t, "crash", string(replica))
 	g.awaitCommit()
 	<-time.After(15 * time.Second)
-	if l := g.line(); l.Protection == ft.ProtectionLevelProtected {
+	if l := g.line(); l.Protection == overview.ProtectionLevelProtected {
 		errorf(g.t, "it is called protected while %s has no power: %+v", replica, l)
 	}
 	g.powerOn(replica)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // The patent's first example (Fig. 1 and 4), with real live migrations.
@@ -101,7 +102,7 @@ func planned(t *testing.T, approach string) []string {
 
 // after checks that every pair is compliant, that the secondaries are where the plan put them and the primaries where
 // they were, and that no guest has noticed more than a pause.
-func after(t *testing.T, before ft.Status, want guestHosts) {
+func after(t *testing.T, before overview.Status, want guestHosts) {
 	t.Helper()
 	s, err := status(t, "host-b")
 	if err != nil {

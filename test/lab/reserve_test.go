@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Three hosts that are 60 % full are rebooted in turn. While one is down, the others cannot reserve memory for a further
@@ -84,7 +84,7 @@ func usedMemoryIs(t *testing.T, mib int64) error {
 func protectedGuestsAre(t *testing.T, want int) error {
 	s, err := status(t, "host-a")
 	for _, g := range s.Guests {
-		if g.Protection != ft.ProtectionLevelProtected {
+		if g.Protection != overview.ProtectionLevelProtected {
 			return fmt.Errorf("%s is %s: %s", g.Name, g.Protection, g.Reason)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // A cluster setting is still in effect after the leader's host has lost power, and when that host is the leader again.
@@ -27,7 +28,7 @@ func TestASettingSurvivesTheLossOfTheLeader(t *testing.T) {
 	lab(t, "crash", string(lost))
 	wantOff := func(isLeader func(ft.HostID) bool) {
 		t.Helper()
-		var s ft.Status
+		var s overview.Status
 		eventually(t, time.Minute, "the next leader", func() (err error) {
 			s, err = status(t, "host-b")
 			if err == nil && (s.Leader == nil || !isLeader(*s.Leader)) {
@@ -54,7 +55,7 @@ func TestASettingSchedulesTestBoots(t *testing.T) {
 	must(t, "config", "set", "verify.boot_every", "1h", "verify.boot_wait", "2s", "verify.windows", "[]")
 	eventually(t, 2*time.Minute, "a test boot", func() error {
 		s, err := status(t, "host-a")
-		if slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == w.name && g.TestBoot != nil }) {
+		if slices.ContainsFunc(s.Guests, func(g overview.GuestStatus) bool { return g.Name == w.name && g.TestBoot != nil }) {
 			return nil
 		}
 		return errors.Join(err, fmt.Errorf("%+v", s.Guests))

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 const (
@@ -161,7 +162,7 @@ func (s *soak) whole(after string) time.Duration {
 // healthy.
 func (s *soak) places() (string, error) {
 	st, err := status(s.t, "host-a")
-	switch away := slices.IndexFunc(st.Hosts, func(h ft.HostStatus) bool { return h.State != ft.StateAlive }); {
+	switch away := slices.IndexFunc(st.Hosts, func(h overview.HostStatus) bool { return h.State != ft.StateAlive }); {
 	case err != nil:
 		return "", err
 	case away >= 0 || len(st.Hosts) != len(hosts) || !st.Settled:
@@ -171,7 +172,7 @@ func (s *soak) places() (string, error) {
 	}
 	var all []string
 	for _, w := range s.guests {
-		i := slices.IndexFunc(st.Pairs, func(l ft.PairStatus) bool { return l.Name == w.name && l.Protection != nil })
+		i := slices.IndexFunc(st.Pairs, func(l overview.PairStatus) bool { return l.Name == w.name && l.Protection != nil })
 		if i < 0 {
 			return "", fmt.Errorf("%s is not in the status", w.name)
 		}

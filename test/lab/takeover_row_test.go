@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -122,21 +123,21 @@ func answerTo(args ...string) (out string, err error) {
 }
 
 // pair returns the guest's line in ftctl status.
-func (r *row) pair() (ft.PairStatus, error) {
-	var s ft.Status
+func (r *row) pair() (overview.PairStatus, error) {
+	var s overview.Status
 	out, err := exec.Command(bin("ftctl"), "--socket", socket("host-a"), "status", "-o", "json").Output()
 	if err == nil {
 		err = json.Unmarshal(out, &s)
 	}
 	if err != nil {
-		return ft.PairStatus{}, fmt.Errorf("ftctl status: %w", err)
+		return overview.PairStatus{}, fmt.Errorf("ftctl status: %w", err)
 	}
 	for _, l := range s.Pairs {
 		if l.Name == r.name && l.Primary != nil && l.Protection != nil {
 			return l, nil
 		}
 	}
-	return ft.PairStatus{}, errors.New("ftctl status does not show it as protected")
+	return overview.PairStatus{}, errors.New("ftctl status does not show it as protected")
 }
 
 // inSync waits until ftctl calls the guest protected, by a replica of a generation above the given one.
@@ -155,7 +156,7 @@ func (r *row) inSync(above int) error {
 }
 
 // recordReplicas records where the replicas of a protected guest are. It fails unless all requested replicas are in sync.
-func (r *row) recordReplicas(l ft.PairStatus) error {
+func (r *row) recordReplicas(l overview.PairStatus) error {
 	set := summary.SetOf(&l)
 	if summary.HasReplicaCount(&l) && !set.Complete() || set.Wanted < len(r.replicas) {
 		return fmt.Errorf("%s has %v: %+v", r.name, set, set.All)

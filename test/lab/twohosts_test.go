@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -99,7 +100,7 @@ func TestTwoHostsAndAWitness(t *testing.T) {
 		lab(t, "crash", string(lost))
 		eventually(t, time.Minute, string(lost)+" dead", func() error {
 			s, err := status(t, p.at)
-			if !slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == lost && h.State == ft.StateDead }) {
+			if !slices.ContainsFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Name == lost && h.State == ft.StateDead }) {
 				return errors.Join(err, fmt.Errorf("%+v", s.Hosts))
 			}
 			return nil

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // The commits of the releases from which the tests upgrade.
@@ -131,7 +132,9 @@ func upgradeWithAllAgentsStopped(t *testing.T, release string) {
 	}
 	eventually(t, 2*time.Minute, "a replica of "+off, func() error {
 		s, err := status(t, p.at)
-		if !slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == off && g.State == ft.ServiceOff && g.Replica != "" }) {
+		if !slices.ContainsFunc(s.Guests, func(g overview.GuestStatus) bool {
+			return g.Name == off && g.State == overview.ServiceOff && g.Replica != ""
+		}) {
 			return errors.Join(err, fmt.Errorf("%+v", s.Guests))
 		}
 		return nil
@@ -235,7 +238,7 @@ func (u *upgrade) install(programs string, host ft.HostID) {
 	u.start(programs, host)
 	eventually(u.t, 2*time.Minute, "a report of "+string(host), func() error {
 		s, err := status(u.t, host)
-		alive := slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == host && h.State == ft.StateAlive })
+		alive := slices.ContainsFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Name == host && h.State == ft.StateAlive })
 		if !s.Settled || !alive {
 			return errors.Join(err, fmt.Errorf("alive: %v; %s", alive, s.Unsettled))
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -21,7 +22,7 @@ func TestVotersChangeDuringAPlan(t *testing.T) {
 	lab(t, "configure")
 	before := placed(t, "swap")
 	was := voters(t)
-	i := slices.IndexFunc(before.Hosts, func(h ft.HostStatus) bool { return !slices.Contains(votes(was), h.Name) })
+	i := slices.IndexFunc(before.Hosts, func(h overview.HostStatus) bool { return !slices.Contains(votes(was), h.Name) })
 	maybePrimary := before.Hosts[i].Name
 	must(t, "rebalance", "--approach", "swap", "--yes", "--wait=false")
 	eventually(t, time.Minute, "a migration runs", migrates)

@@ -24,6 +24,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/apitest"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/virtsim"
 	"ftagent/test/mixed/remote"
 )
@@ -374,10 +375,10 @@ func (c *cluster) until(what string, is func() bool) {
 	}
 }
 
-func (c *cluster) status() (s ft.Status) {
+func (c *cluster) status() (s overview.Status) {
 	out, err := c.ask(today, "status", "-o", "json")
 	if err != nil || json.Unmarshal([]byte(out), &s) != nil {
-		return ft.Status{}
+		return overview.Status{}
 	}
 	return s
 }

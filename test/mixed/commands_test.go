@@ -19,6 +19,7 @@ import (
 
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // site is a cluster whose hosts b, d and f have the mirrored guests web and db. These three hosts run in one process, and keep
@@ -103,16 +104,16 @@ func (s site) tell(command string) {
 }
 
 // guest returns the status of a guest.
-func (s site) guest(name string) ft.GuestStatus {
+func (s site) guest(name string) overview.GuestStatus {
 	guests := s.status().Guests
-	if i := slices.IndexFunc(guests, func(g ft.GuestStatus) bool { return g.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(guests, func(g overview.GuestStatus) bool { return g.Name == name }); i >= 0 {
 		return guests[i]
 	}
-	return ft.GuestStatus{}
+	return overview.GuestStatus{}
 }
 
 // awaitProtected waits until both guests run with a replica in sync, and no plan runs. It returns the status of web.
-func (s site) awaitProtected() (web ft.GuestStatus) {
+func (s site) awaitProtected() (web overview.GuestStatus) {
 	s.t.Helper()
 	s.until("both guests are protected", func() bool {
 		status, protected := s.status(), 0
@@ -120,7 +121,7 @@ func (s site) awaitProtected() (web ft.GuestStatus) {
 			if g.Name == "web" {
 				web = g
 			}
-			if g.State == ft.ServiceRunning && g.IsReplicated() {
+			if g.State == overview.ServiceRunning && g.IsReplicated() {
 				protected++
 			}
 		}
@@ -130,7 +131,7 @@ func (s site) awaitProtected() (web ft.GuestStatus) {
 }
 
 // awaitWeb waits until web has a state on a host.
-func (s site) awaitWeb(state ft.Service, host ft.HostID) {
+func (s site) awaitWeb(state overview.Service, host ft.HostID) {
 	s.t.Helper()
 	s.until(fmt.Sprintf("web is %v on %s", state, host), func() bool {
 		web := s.guest("web")
@@ -182,15 +183,15 @@ func (s site) operate(version string) {
 	}
 	for _, target := range []string{"web", "--all"} {
 		s.must(version, "stop", target, "--yes")
-		s.awaitWeb(ft.ServiceOff, web.Host)
+		s.awaitWeb(overview.ServiceOff, web.Host)
 		s.must(version, "start", target, "--yes")
-		s.awaitWeb(ft.ServiceRunning, web.Host)
+		s.awaitWeb(overview.ServiceRunning, web.Host)
 		web = s.awaitProtected()
 	}
 
 	s.must(version, "switch", "web", "--dry-run")
 	s.must(version, "switch", "web", "--yes")
-	s.awaitWeb(ft.ServiceRunning, web.Replica)
+	s.awaitWeb(overview.ServiceRunning, web.Replica)
 	web = s.awaitProtected()
 
 	s.must(version, "drain", string(web.Host), "--primaries", "--dry-run")
@@ -220,7 +221,7 @@ func (s site) failOver(version string) {
 	s.must(version, "fence", string(web.Host), "--yes")
 	// Until it was fenced, the host has looked like one that runs without its agent. --force says that it has restarted no guest.
 	s.must(version, "failover", "web", "--force", "--yes")
-	s.awaitWeb(ft.ServiceRunning, web.Replica)
+	s.awaitWeb(overview.ServiceRunning, web.Replica)
 	if s.guest("db").Host == web.Host {
 		s.must(version, "failover", "--all", string(web.Host), "--force", "--yes")
 	}
@@ -247,7 +248,7 @@ func (s site) shutDown() {
 	if out, err := command(s.t, s.dir, program(s.t, today, "ftagent"), "prepare-shutdown", "--config", file); err != nil {
 		s.t.Fatalf("%v\n%s", err, out)
 	}
-	s.awaitWeb(ft.ServiceRunning, web.Replica)
+	s.awaitWeb(overview.ServiceRunning, web.Replica)
 	s.tell("off " + string(web.Host))
 	s.tell("on " + string(web.Host))
 	s.settled()

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/virtsim"
 )
 
@@ -211,7 +212,7 @@ func (c *cluster) answers(version string) map[string]any {
 func (c *cluster) pairs() {
 	c.t.Helper()
 	has := func() bool {
-		return slices.ContainsFunc(c.status().Pairs, func(p ft.PairStatus) bool {
+		return slices.ContainsFunc(c.status().Pairs, func(p overview.PairStatus) bool {
 			return p.Name == "extra" && len(p.Secondaries) > 0 && p.FirstSecondary().Host == "host-c"
 		})
 	}
@@ -306,7 +307,7 @@ func (c *cluster) lose(leader string) {
 // busiest returns the host with the most secondaries, except the leader.
 func (c *cluster) busiest() string {
 	c.t.Helper()
-	var s ft.Status
+	var s overview.Status
 	c.until("a settled leader", func() bool { s = c.status(); return s.Settled }) // on a busy machine, leaders come and go
 	n, most := map[ft.HostID]int{}, ft.HostID("")
 	for _, p := range s.Pairs {

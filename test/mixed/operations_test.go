@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -24,7 +25,7 @@ func TestRunningOperationsAreHandedOver(t *testing.T) {
 			s := newSite(t, version)
 			s.use(route{version, "e", leaders[0]})
 			s.must(version, "unprotect", "db", "--yes")
-			handOver := func(args ...string) ft.GuestStatus {
+			handOver := func(args ...string) overview.GuestStatus {
 				t.Helper()
 				s.handOver(version, leaders[1:], args...)
 				return s.guest("web")
@@ -48,7 +49,7 @@ func TestRunningOperationsAreHandedOver(t *testing.T) {
 }
 
 // spareHost returns the host of the site that has no copy of a guest.
-func spareHost(g ft.GuestStatus) ft.HostID {
+func spareHost(g overview.GuestStatus) ft.HostID {
 	for _, h := range siteHosts {
 		if host := ft.HostID("host-" + h); host != g.Host && host != g.Replica {
 			return host
@@ -156,7 +157,7 @@ func TestAnOlderLeaderInheritsAnUnknownOperation(t *testing.T) {
 	for _, name := range []string{"web", "db"} {
 		s.until(name+" has left "+string(web.Host), func() bool {
 			g := s.guest(name)
-			return g.State == ft.ServiceRunning && g.Host != web.Host
+			return g.State == overview.ServiceRunning && g.Host != web.Host
 		})
 	}
 }
@@ -175,7 +176,7 @@ func TestGoalsWithALeaderOfTheOtherVersion(t *testing.T) {
 		t.Run(r.ftctl, func(t *testing.T) {
 			s := newSite(t, r.ftctl)
 			s.use(r)
-			run := func(args ...string) ft.GuestStatus {
+			run := func(args ...string) overview.GuestStatus {
 				t.Helper()
 				s.tryAndRun(r.ftctl, args...)
 				return s.awaitProtected()

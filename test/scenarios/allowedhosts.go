@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 // hostsModel is what the operator knows about a guest's allowed hosts and its preferred host. The zero value means that nothing is
@@ -55,7 +56,7 @@ func (m *hostsModel) ended(c *command) {
 
 // checkHosts checks that the cluster keeps a guest's allowed hosts and its preferred host until a command changes them, and that
 // no host outside the allowed ones gets a copy of the guest.
-func (p *player) checkHosts(g *guest, s ft.Status) error {
+func (p *player) checkHosts(g *guest, s overview.Status) error {
 	m, status := &g.hosts, guestStatusIn(s, g)
 	if status.PreferredHost == "" || p.isBusy() {
 		return nil
@@ -89,16 +90,16 @@ func (p *player) checkHosts(g *guest, s ft.Status) error {
 }
 
 // isAtRest reports whether no move or switchover that began earlier can still change where a guest's copies are.
-func isAtRest(s ft.Status, status ft.GuestStatus) bool {
+func isAtRest(s overview.Status, status overview.GuestStatus) bool {
 	isPlanRunning := s.Run != nil && s.Run.Outcome == ft.RunRunning
 	if status.Failback.Open() {
 		return false
 	}
-	return !isPlanRunning && status.State == ft.ServiceRunning && status.SwitchingTo == ""
+	return !isPlanRunning && status.State == overview.ServiceRunning && status.SwitchingTo == ""
 }
 
 // watchHosts takes the values that the model does not know from the status.
-func (p *player) watchHosts(g *guest, status ft.GuestStatus) {
+func (p *player) watchHosts(g *guest, status overview.GuestStatus) {
 	m := &g.hosts
 	if m.preferred == "" && !p.isSwitchPending() {
 		m.preferred = status.PreferredHost

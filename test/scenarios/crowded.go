@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reserve"
 )
 
@@ -45,7 +46,7 @@ func rackOf(h ft.HostID) []ft.HostID {
 }
 
 // unusedMemory returns, for each host, the memory in MiB that no process occupies.
-func (p *player) unusedMemory(s ft.Status) map[ft.HostID]int64 {
+func (p *player) unusedMemory(s overview.Status) map[ft.HostID]int64 {
 	unused := map[ft.HostID]int64{}
 	for _, h := range s.Hosts {
 		unused[h.Name] = h.Capacity.MemoryMiB
@@ -64,7 +65,7 @@ func (p *player) unusedMemory(s ft.Status) map[ft.HostID]int64 {
 }
 
 // protectedIn returns the guests in a rack that the status shows as protected by replicas.
-func (p *player) protectedIn(s ft.Status, rack []ft.HostID) []*guest {
+func (p *player) protectedIn(s overview.Status, rack []ft.HostID) []*guest {
 	return slices.DeleteFunc(p.living(), func(g *guest) bool {
 		status := guestStatusIn(s, g)
 		return !isMirrored(status) || !slices.Contains(rack, status.Host)
@@ -72,7 +73,7 @@ func (p *player) protectedIn(s ft.Status, rack []ft.HostID) []*guest {
 }
 
 // checkCapacity checks that the protected guests of any one rack fit on the hosts of their replicas.
-func (p *player) checkCapacity(s ft.Status) error {
+func (p *player) checkCapacity(s overview.Status) error {
 	unused := p.unusedMemory(s)
 	for rack := range slices.Chunk(Hosts, 2) {
 		if !p.canStartAll(p.protectedIn(s, rack), rack, unused) {

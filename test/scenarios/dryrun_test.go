@@ -15,6 +15,7 @@ import (
 
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // This file compares the dry run of each command with its real run. What the real run does is observed on the hosts, and not
@@ -198,11 +199,11 @@ func (p *player) awaitQuiet() {
 }
 
 // awaitsReplica reports whether the leader is going to create a replica for a guest, after a delay or because of a standing rule.
-func awaitsReplica(g ft.GuestStatus) bool {
-	if g.Rule != nil && g.State == ft.ServiceRunning {
+func awaitsReplica(g overview.GuestStatus) bool {
+	if g.Rule != nil && g.State == overview.ServiceRunning {
 		return g.Rule.Stage == ft.RuleWaiting || g.Rule.Stage == ft.RuleCopying
 	}
-	return g.Recovery == ft.RecoveryResync
+	return g.Recovery == overview.RecoveryResync
 }
 
 // countCopies returns how often a guest has appeared on another host while do was running.

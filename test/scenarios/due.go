@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // mustWork reports whether nothing could justify a refusal of the command. It returns true only for commands without flags, in
@@ -33,9 +34,9 @@ func (p *player) mustWork(args Step) bool {
 	case "unprotect":
 		return runs || status.State.Rests()
 	case "start":
-		return status.Pair != "" && status.State == ft.ServiceOff
+		return status.Pair != "" && status.State == overview.ServiceOff
 	case "protect":
-		return runs && unhindered(s) && status.Protection == ft.ProtectionLevelNone && p.hasSpace(g)
+		return runs && unhindered(s) && status.Protection == overview.ProtectionLevelNone && p.hasSpace(g)
 	case "switch":
 		return runs && unhindered(s) && isMirrored(status)
 	}
@@ -46,13 +47,13 @@ func (p *player) mustWork(args Step) bool {
 func (p *player) isSwitchPending() bool { return time.Since(p.switchInterruptedAt) < noticedWithin }
 
 // surelyRuns reports whether the status shows g as running, and g really has a process that has just accessed its disks.
-func (p *player) surelyRuns(g *guest, status ft.GuestStatus) bool {
+func (p *player) surelyRuns(g *guest, status overview.GuestStatus) bool {
 	own, _ := p.copyOn(g, g.primaryHost)
-	return status.State == ft.ServiceRunning && own.Active && time.Since(g.ranAt) < time.Second
+	return status.State == overview.ServiceRunning && own.Active && time.Since(g.ranAt) < time.Second
 }
 
 // unhindered reports whether no plan is running, the cluster is not paused, and no host is cordoned or drained.
-func unhindered(s ft.Status) bool {
+func unhindered(s overview.Status) bool {
 	if s.Run != nil && s.Run.Outcome == ft.RunRunning {
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // repairedWithin is how long the cluster may take to bring all guests to their desired state, once all hosts are online again.
@@ -17,11 +18,11 @@ func (p *player) finish() {
 	p.endAutomaticFailbacks()
 	for _, g := range p.living() {
 		status := p.guestStatus(g)
-		staysOrdinary := status.Protection == ft.ProtectionLevelNone && status.Rule == nil
+		staysOrdinary := status.Protection == overview.ProtectionLevelNone && status.Rule == nil
 		if p.failure != nil || staysOrdinary {
 			continue
 		}
-		if status.Protection == ft.ProtectionLevelProtected {
+		if status.Protection == overview.ProtectionLevelProtected {
 			p.unprotectedAtEnd = append(p.unprotectedAtEnd, g)
 		}
 		p.forgetLostRename(g)
@@ -33,7 +34,7 @@ func (p *player) finish() {
 	p.fail(p.within(time.Minute, func() error { return p.checkStaleCopies(p.status()) }))
 	p.sweep()
 	p.dropDeleted()
-	p.fail(p.within(time.Minute, func() error { return p.checkStaleCopies(ft.Status{}) }))
+	p.fail(p.within(time.Minute, func() error { return p.checkStaleCopies(overview.Status{}) }))
 	p.fail(p.within(noticedWithin, p.checkDesiredStates))
 	p.awaitOperations()
 }
@@ -133,7 +134,7 @@ func (p *player) revive(g *guest) {
 		switch {
 		case tries > detoursMax:
 			p.fail(found(Converges, "%s cannot be started: %s", g.name, brief(status)))
-		case status.State == ft.ServicePaused:
+		case status.State == overview.ServicePaused:
 			p.virsh(g, Resume)
 		case status.Pair == "":
 			p.virsh(g, Start)
@@ -151,13 +152,13 @@ func (p *player) checkDesiredStates() error {
 	for _, g := range p.living() {
 		status := guestStatusIn(s, g)
 		all, current := replicasOf(status)
-		want := ft.ProtectionLevelProtected
+		want := overview.ProtectionLevelProtected
 		if len(all) == 0 {
-			want = ft.ProtectionLevelNone
+			want = overview.ProtectionLevelNone
 		}
 		own, _ := p.copyOn(g, g.primaryHost)
 		switch {
-		case status.State != ft.ServiceRunning, status.Protection != want, len(current) < max(len(all), status.Wanted):
+		case status.State != overview.ServiceRunning, status.Protection != want, len(current) < max(len(all), status.Wanted):
 			return found(Converges, "%s", brief(status))
 		case status.Failback.Open():
 			return found(Converges, "%s, and its failback does not end; %s", brief(status), status.FailbackDetail)

@@ -1,8 +1,8 @@
 package scenarios
 
 import (
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 // cleanups lists the choices that return guests to their preferred hosts and delete stale copies, on request or automatically.
@@ -53,9 +53,9 @@ func (p *player) endAutomaticFailbacks() {
 	p.fail(p.within(repairedWithin, p.checkDesiredStates))
 }
 
-func failsBackAutomatically(s ft.Status) bool { return s.Auto != nil && s.Auto.FailbackS > 0 }
+func failsBackAutomatically(s overview.Status) bool { return s.Auto != nil && s.Auto.FailbackS > 0 }
 
 // mayFailBack reports whether the leader may move a guest to its preferred host without a further command.
-func mayFailBack(s ft.Status, status ft.GuestStatus) bool {
+func mayFailBack(s overview.Status, status overview.GuestStatus) bool {
 	return status.Failback.Open() || failsBackAutomatically(s) && status.Host != status.PreferredHost
 }

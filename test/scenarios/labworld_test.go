@@ -20,6 +20,7 @@ import (
 	"ftagent/internal/archive/store"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 func TestLabWritten(t *testing.T) { eachWritten(t, new(labPlayer).play) }
@@ -199,7 +200,7 @@ func execute(program string, args ...string) error {
 	return nil
 }
 
-func (w *labWorld) Status(on ft.HostID) (s ft.Status, err error) {
+func (w *labWorld) Status(on ft.HostID) (s overview.Status, err error) {
 	if r := w.Ftctl(context.Background(), Process{On: on}, []string{"status", "-o", "json", "--timeout", "1s"}); r.Code == 0 {
 		err = json.Unmarshal([]byte(r.Stdout), &s)
 	}

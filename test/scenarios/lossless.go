@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 var (
@@ -36,7 +36,7 @@ func checkAdvice(text string, avoidable bool) error {
 }
 
 // checkStatusLoses applies checkAdvice to the status of g, if the status suggests a failover with a flag.
-func (p *player) checkStatusLoses(g *guest, status ft.GuestStatus) error {
+func (p *player) checkStatusLoses(g *guest, status overview.GuestStatus) error {
 	if !strings.HasPrefix(status.Help.Line, "ftctl failover") || !strings.Contains(status.Help.Line, " --") {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 var (
@@ -118,17 +119,17 @@ func (p *player) copyOn(g *guest, h ft.HostID) (Copy, bool) {
 }
 
 // status returns the cluster's status, or the zero value while there is no leader.
-func (p *player) status() ft.Status {
+func (p *player) status() overview.Status {
 	s, err := p.world.Status(p.operatorHost())
 	p.fail(err)
 	return s
 }
 
-func (p *player) guestStatus(g *guest) ft.GuestStatus { return guestStatusIn(p.status(), g) }
+func (p *player) guestStatus(g *guest) overview.GuestStatus { return guestStatusIn(p.status(), g) }
 
 // guestStatusIn returns the entry for g in s, or the zero value if there is none. If there are several entries, it prefers the
 // one for the guest's primary host.
-func guestStatusIn(s ft.Status, g *guest) (status ft.GuestStatus) {
+func guestStatusIn(s overview.Status, g *guest) (status overview.GuestStatus) {
 	for _, l := range s.Guests {
 		if l.UUID == g.uuid && status.Host != g.primaryHost {
 			status = l
@@ -138,7 +139,7 @@ func guestStatusIn(s ft.Status, g *guest) (status ft.GuestStatus) {
 }
 
 // replicasOf returns the hosts of all of a guest's replicas, and the hosts of the replicas that the status reports as in sync.
-func replicasOf(l ft.GuestStatus) (all, current []ft.HostID) {
+func replicasOf(l overview.GuestStatus) (all, current []ft.HostID) {
 	replicas := l.Replicas
 	if len(replicas) == 0 && l.Replica != "" {
 		replicas = []ft.ReplicaStatus{{Host: l.Replica, InSync: l.IsReplicated()}}
@@ -153,7 +154,7 @@ func replicasOf(l ft.GuestStatus) (all, current []ft.HostID) {
 }
 
 // brief returns a one-line summary of a guest's status.
-func brief(l ft.GuestStatus) string {
+func brief(l overview.GuestStatus) string {
 	words := []string{l.Name, "is", string(l.State), "and", string(l.Protection), "on", string(l.Host)}
 	all, _ := replicasOf(l)
 	for _, h := range all {

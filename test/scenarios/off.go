@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // These actions change a guest that is shut off.
@@ -46,7 +46,7 @@ func offPlot() [][]choice {
 func (p *player) changeOff(g *guest, action Action) {
 	isOff := func() bool {
 		status := p.guestStatus(g)
-		return status.State == ft.ServiceOff && status.Host == g.primaryHost
+		return status.State == overview.ServiceOff && status.Host == g.primaryHost
 	}
 	if !p.playable("virsh", isOff) || !p.healthy(g.primaryHost) || p.isBusy() || !p.hasMajority(0) {
 		p.skip("virsh", "the guest is not off in a calm cluster")
@@ -75,8 +75,8 @@ func (p *player) changeOff(g *guest, action Action) {
 
 // followMove records the new primary host of a guest that has moved while it was shut off. The model cannot learn this from a
 // write, as it does for a running guest.
-func (p *player) followMove(g *guest, status ft.GuestStatus) {
-	if there, has := p.copyOn(g, status.Host); has && !there.Replica && status.State == ft.ServiceOff {
+func (p *player) followMove(g *guest, status overview.GuestStatus) {
+	if there, has := p.copyOn(g, status.Host); has && !there.Replica && status.State == overview.ServiceOff {
 		if old, has := p.copyOn(g, g.primaryHost); !has || old.Replica {
 			g.primaryHost = status.Host
 		}
@@ -84,7 +84,7 @@ func (p *player) followMove(g *guest, status ft.GuestStatus) {
 }
 
 // checkOffReplicas checks that the replicas of a guest that is shut off have all of its flushed writes.
-func (p *player) checkOffReplicas(g *guest, s ft.Status) error {
+func (p *player) checkOffReplicas(g *guest, s overview.Status) error {
 	pair := s.PairsByName()[guestStatusIn(s, g).Pair]
 	if pair == nil || pair.Off == nil || pair.Protection.DefinitionChanges != "" {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // reportedWithin is how long the operator waits for the status to show the effect of a virsh command.
@@ -116,7 +117,7 @@ func (p *player) forgetLostRename(g *guest) {
 	if status.FailedOver == nil || status.FailedOver.At.Before(g.renamedAt) {
 		return
 	}
-	hasNewName := func(c ft.StaleCopy) bool { return c.UUID == g.uuid && c.Name == g.name }
+	hasNewName := func(c overview.StaleCopy) bool { return c.UUID == g.uuid && c.Name == g.name }
 	if status.FailedOver.Outdated || !slices.ContainsFunc(s.StaleCopies, hasNewName) {
 		g.name = status.Name
 	}
@@ -138,7 +139,7 @@ func (p *player) operatorMay(g *guest, action Action) bool {
 	case Start:
 		return !own.Active
 	case Resume: // the operator does not resume a guest that the agent has paused
-		return status.State == ft.ServicePaused && status.Host == g.primaryHost && p.healthy(g.primaryHost)
+		return status.State == overview.ServicePaused && status.Host == g.primaryHost && p.healthy(g.primaryHost)
 	case Attach, AttachLive, Detach, Rename, Undefine: // a failover would undo a change that no other host has learned of
 		return status.Host == g.primaryHost && p.healthy(g.primaryHost)
 	default:

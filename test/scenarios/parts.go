@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // These events boot a host without a resource that its guests need, or restore the resource.
@@ -51,7 +52,7 @@ func (p *player) awaitAlive(h ft.HostID) {
 	}
 	p.until(noticedWithin, func() bool {
 		s := p.status()
-		return s.Settled && slices.ContainsFunc(s.Hosts, func(host ft.HostStatus) bool { return host.Name == h && host.State == ft.StateAlive })
+		return s.Settled && slices.ContainsFunc(s.Hosts, func(host overview.HostStatus) bool { return host.Name == h && host.State == ft.StateAlive })
 	})
 }
 
@@ -72,7 +73,7 @@ func (p *player) protectedOn(h ft.HostID) (all []*guest) {
 // only confirmation.
 func (p *player) awaitElsewhere(g *guest) {
 	back := p.until(restartsWithin, func() bool {
-		if p.guestStatus(g).Recovery == ft.RecoveryConfirm {
+		if p.guestStatus(g).Recovery == overview.RecoveryConfirm {
 			p.followStatus(g)
 		}
 		return p.writes(g, reportedWithin)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // restartsWithin is how long a protected guest may be down after the loss of its host.
@@ -32,12 +33,12 @@ func (p *player) checkProtected() {
 
 // isMirrored reports whether the status shows a guest with a replica that could take over, even if only on request. It is false for
 // a member of a group or a replicated pair, which its application protects.
-func isMirrored(status ft.GuestStatus) bool {
+func isMirrored(status overview.GuestStatus) bool {
 	return status.IsReplicated() && status.Kind == ft.MechanismMirror.String()
 }
 
 // checkReplicas checks that the copies and in-sync replicas listed in status have all flushed writes of g.
-func (p *player) checkReplicas(g *guest, status ft.GuestStatus) error {
+func (p *player) checkReplicas(g *guest, status overview.GuestStatus) error {
 	for _, h := range status.Copies {
 		if data, has := p.copyOn(g, h); !has || !g.isIntactIn(data) {
 			return found(Protected, "%s, but its copy on %s is not current", brief(status), h)
@@ -62,7 +63,7 @@ func (p *player) checkReplicas(g *guest, status ft.GuestStatus) error {
 // status predicted, either automatically or after confirmation.
 func (p *player) prove(g *guest) {
 	calm := p.becomesCalm() && p.hasMajority(1) && p.writes(g, time.Second)
-	var status ft.GuestStatus
+	var status overview.GuestStatus
 	mirrored := p.playable("prove", func() bool {
 		status = p.guestStatus(g)
 		return isMirrored(status)

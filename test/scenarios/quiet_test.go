@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/tier"
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -154,7 +154,7 @@ func playQuietly(t *testing.T, list List) (progress Progress) {
 
 // watchForProblems reads the status until ctx ends, and returns an error that lists its problems and its degraded guests. While the
 // status is unavailable or not settled, it also asks ftctl check, which otherwise only repeats the problems.
-func (p *player) watchForProblems(ctx context.Context, status func(context.Context) (ft.Status, error)) error {
+func (p *player) watchForProblems(ctx context.Context, status func(context.Context) (overview.Status, error)) error {
 	var all []string
 	seen, samples := map[string]bool{}, 0
 	note := func(problem string) {
@@ -178,7 +178,7 @@ func (p *player) watchForProblems(ctx context.Context, status func(context.Conte
 		for _, c := range summary.Conditions(&s, time.Now()) {
 			note(fmt.Sprintf("%v: %s", c.Severity, c.Text))
 		}
-		for _, g := range summary.Where(&s, func(g *ft.GuestStatus) bool { return summary.DisplayStateOf(g) == summary.Degraded }) {
+		for _, g := range summary.Where(&s, func(g *overview.GuestStatus) bool { return summary.DisplayStateOf(g) == summary.Degraded }) {
 			note(g.Name + " is shown as degraded")
 		}
 	}

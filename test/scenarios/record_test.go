@@ -26,6 +26,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // This file records a written scenario for test/compare, whose DESIGN.md explains why a recording can be repeated exactly.
@@ -90,7 +91,7 @@ func (r *recorder) Ftctl(ctx context.Context, process Process, args []string) Re
 	return result
 }
 
-func (r *recorder) Status(on ft.HostID) (ft.Status, error) {
+func (r *recorder) Status(on ft.HostID) (overview.Status, error) {
 	s, err := r.World.Status(on)
 	text, marshalErr := json.MarshalIndent(s, "", "  ")
 	r.note(on, "? the leader's status", Result{Stdout: string(text) + "\n"})

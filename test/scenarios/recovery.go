@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // After a disaster, the operator knows only what ftctl prints. Every guest that has a usable copy or a restore point must run
@@ -77,8 +78,8 @@ func (p *player) recoverGuest(g *guest) {
 func (p *player) restartsAutomatically(g *guest) bool {
 	needsCommand := func() bool {
 		status := p.guestStatus(g)
-		promised := status.Recovery == ft.RecoveryAutomatic || status.Recovery == ft.RecoveryWaits
-		return !promised && (status.Help.Line != "" && status.State != ft.ServiceRunning || status.State.Rests())
+		promised := status.Recovery == overview.RecoveryAutomatic || status.Recovery == overview.RecoveryWaits
+		return !promised && (status.Help.Line != "" && status.State != overview.ServiceRunning || status.State.Rests())
 	}
 	p.until(restartsWithin, func() bool { return p.writes(g, time.Second) || needsCommand() })
 	return p.writes(g, reportedWithin)
@@ -86,7 +87,7 @@ func (p *player) restartsAutomatically(g *guest) bool {
 
 // survivingDataOf inspects the surviving hosts and the archive for the data of g. Replicas count only for a mirrored guest,
 // because unprotect abandons them.
-func (p *player) survivingDataOf(g *guest, status ft.GuestStatus) (surviving survivingData) {
+func (p *player) survivingDataOf(g *guest, status overview.GuestStatus) (surviving survivingData) {
 	isMirrored := !g.replicas.allows(0) || status.Kind == ft.MechanismMirror.String()
 	for _, c := range p.world.Copies(g.uuid) {
 		_, isRetired := g.retired[c.Host]
@@ -110,7 +111,7 @@ func (p *player) survivingDataOf(g *guest, status ft.GuestStatus) (surviving sur
 
 // takeAdvice runs the command that the status suggests for g, and then any commands that the hints of refusals suggest. It
 // returns the number of commands that it ran, which is at least one.
-func (p *player) takeAdvice(g *guest, status ft.GuestStatus) (commands int) {
+func (p *player) takeAdvice(g *guest, status overview.GuestStatus) (commands int) {
 	advice := p.adviceFor(g, status)
 	if p.followVirsh(g, status, advice) {
 		return 1
@@ -135,26 +136,26 @@ func (p *player) takeAdvice(g *guest, status ft.GuestStatus) (commands int) {
 
 // adviceFor returns the text in which the status suggests a command for g. For a guest that is merely paused or shut off, it
 // supplies the obvious command itself.
-func (p *player) adviceFor(g *guest, status ft.GuestStatus) string {
+func (p *player) adviceFor(g *guest, status overview.GuestStatus) string {
 	switch {
 	case status.Help.On != "":
 		return "on " + string(status.Help.On) + ": " + status.Help.Line
 	case status.Help.Line != "":
 		return status.Help.Line
-	case status.State == ft.ServicePaused:
+	case status.State == overview.ServicePaused:
 		return "virsh resume"
-	case status.State == ft.ServiceOff && status.Pair == "" && !g.surviving.hasCopy: // ftagent does not watch the images of an unprotected guest
+	case status.State == overview.ServiceOff && status.Pair == "" && !g.surviving.hasCopy: // ftagent does not watch the images of an unprotected guest
 		return "ftctl restore " + g.name + " --in-place"
-	case status.State == ft.ServiceOff && status.Pair == "":
+	case status.State == overview.ServiceOff && status.Pair == "":
 		return "virsh start"
-	case status.State == ft.ServiceOff:
+	case status.State == overview.ServiceOff:
 		return "ftctl start " + g.name
 	}
 	return status.Detail + "; " + status.Reason
 }
 
 // followVirsh runs the virsh command in advice, and reports whether there was one.
-func (p *player) followVirsh(g *guest, status ft.GuestStatus, advice string) bool {
+func (p *player) followVirsh(g *guest, status overview.GuestStatus, advice string) bool {
 	if match := removeOn.FindStringSubmatch(advice); match != nil {
 		p.act(g, ft.HostID(match[1]), removals[match[2]], "")
 		p.sleep(reportedWithin)
@@ -174,7 +175,7 @@ func (p *player) followVirsh(g *guest, status ft.GuestStatus, advice string) boo
 // read the status again, and the number of commands that it ran itself.
 func (p *player) followHint(g *guest, refused Step, hint string) (next Step, commands int) {
 	if removeOn.MatchString(hint) {
-		p.followVirsh(g, ft.GuestStatus{}, hint)
+		p.followVirsh(g, overview.GuestStatus{}, hint)
 		return refused, 1
 	}
 	steps := advised(hint)

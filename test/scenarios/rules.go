@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 // ruleModel is what the operator knows about the scenario's standing rule. A scenario has at most one rule, which matches all
@@ -62,9 +63,9 @@ func (p *player) exposeToRule() {
 
 // checkRule checks that the rule has protected a running guest, unless the status warns about the guest or the operator has
 // exempted it.
-func (p *player) checkRule(g *guest, status ft.GuestStatus) error {
+func (p *player) checkRule(g *guest, status overview.GuestStatus) error {
 	switch {
-	case status.Protection != ft.ProtectionLevelNone:
+	case status.Protection != overview.ProtectionLevelNone:
 	case status.Rule == nil && !p.rule.exists:
 	case status.Rule == nil:
 		return found(DesiredState, "%s, although a rule matches it", brief(status))

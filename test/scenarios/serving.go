@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -26,7 +27,7 @@ func (p *player) terminate(g *guest) {
 }
 
 // noteWanted records whether a guest is protected and was last meant to run. Faults do not change that.
-func (g *guest) noteWanted(status ft.GuestStatus) {
+func (g *guest) noteWanted(status overview.GuestStatus) {
 	switch {
 	case g.replicas.allows(0), g.restoring:
 		g.isWanted = false

@@ -20,6 +20,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/sim/addresssim"
 	"ftagent/internal/sim/memnet"
 	"ftagent/internal/sim/qemusim"
@@ -156,10 +157,10 @@ func (w *simWorld) shortcut(on ft.HostID) *simHost {
 	return h
 }
 
-func (w *simWorld) Status(on ft.HostID) (ft.Status, error) {
+func (w *simWorld) Status(on ft.HostID) (overview.Status, error) {
 	client, err := w.shortcut(on).client(time.Second)
 	if err != nil {
-		return ft.Status{}, err
+		return overview.Status{}, err
 	}
 	defer client.Close()
 	s, _ := client.Status(context.Background()) // Without an answer, the status is empty.

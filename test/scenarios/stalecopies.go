@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // checkStaleCopies checks that every copy of a guest other than its primary is one that status s reports as kept for the
 // operator. It also checks that no image remains without a domain. With an empty status, no such copy may exist.
-func (p *player) checkStaleCopies(s ft.Status) error {
+func (p *player) checkStaleCopies(s overview.Status) error {
 	for _, h := range Hosts {
 		used := map[string]bool{}
 		for _, g := range p.guests {
@@ -29,7 +30,7 @@ func (p *player) checkStaleCopies(s ft.Status) error {
 }
 
 // keeps reports whether status s says that host h keeps its copy of g.
-func keeps(s ft.Status, g *guest, h ft.HostID) bool {
+func keeps(s overview.Status, g *guest, h ft.HostID) bool {
 	for _, l := range s.StaleCopies {
 		if l.UUID == g.uuid && l.Host == h {
 			return l.Kept || g.deleted
@@ -39,8 +40,8 @@ func keeps(s ft.Status, g *guest, h ft.HostID) bool {
 }
 
 // listsSetAside reports whether status s says that host h has set aside a copy of g.
-func listsSetAside(s ft.Status, g *guest, h ft.HostID) bool {
-	return slices.ContainsFunc(s.StaleCopies, func(c ft.StaleCopy) bool {
+func listsSetAside(s overview.Status, g *guest, h ft.HostID) bool {
+	return slices.ContainsFunc(s.StaleCopies, func(c overview.StaleCopy) bool {
 		return c.Host == h && strings.Contains(c.Name, "-kept-") && strings.Contains(c.Reason, "/"+g.key)
 	})
 }

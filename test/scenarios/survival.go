@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // This file checks the product's main promise: a guest that was protected just before any one failure runs again without a command,
@@ -95,7 +96,7 @@ func (p *player) allAreProtected() bool {
 	s := p.status()
 	for _, g := range p.living() {
 		mayHaveReplicas := slices.ContainsFunc(g.replicas, func(n int) bool { return n > 0 })
-		if mayHaveReplicas && g.runs.allows(true) && guestStatusIn(s, g).Protection != ft.ProtectionLevelProtected {
+		if mayHaveReplicas && g.runs.allows(true) && guestStatusIn(s, g).Protection != overview.ProtectionLevelProtected {
 			return false
 		}
 	}
@@ -112,7 +113,7 @@ func (p *player) promisesBefore(fault Step) (all []promise) {
 	p.observe()
 	for _, g := range p.living() {
 		status := guestStatusIn(s, g)
-		isPromised := isMirrored(status) && status.Protection == ft.ProtectionLevelProtected && !s.Failover.WaitsForOperator()
+		isPromised := isMirrored(status) && status.Protection == overview.ProtectionLevelProtected && !s.Failover.WaitsForOperator()
 		// An interrupted command may still stop the guest or end its protection.
 		mayEnd := g.restoring || g.replicas.allows(0)
 		if isPromised && !mayEnd && p.surelyRuns(g, status) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // This file has the scenarios that lose a guest's host during one of ftagent's own routine steps, a start or a resync. It also
@@ -109,7 +110,7 @@ func (p *player) noteCompleteReplicas(g *guest) {
 }
 
 // noteLostEarlierStates forgets the replicas of which the status says that their hosts could not keep the earlier state.
-func (g *guest) noteLostEarlierStates(status ft.GuestStatus) {
+func (g *guest) noteLostEarlierStates(status overview.GuestStatus) {
 	for _, h := range Hosts {
 		if strings.Contains(status.Reason, "its earlier state on "+string(h)+" is not kept") {
 			delete(g.lastComplete, h)
@@ -119,7 +120,7 @@ func (g *guest) noteLostEarlierStates(status ft.GuestStatus) {
 
 // noteAnnouncedRemovals forgets the stale copies that the status says the leader will remove. The next step may both remove such a
 // copy and begin a new replica on its host, which noteCompleteReplicas would mistake for a resync.
-func (g *guest) noteAnnouncedRemovals(s ft.Status) {
+func (g *guest) noteAnnouncedRemovals(s overview.Status) {
 	for _, c := range s.StaleCopies {
 		if c.UUID == g.uuid && strings.HasPrefix(c.Reason, "the leader will remove it") {
 			delete(g.lastComplete, c.Host)

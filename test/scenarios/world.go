@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Hosts lists the hosts of every world. All of them are voters, and they fill racks of two hosts in this order.
@@ -16,7 +17,7 @@ type World interface {
 	// Ftctl runs ftctl. Cancelling ctx has the effect of Ctrl-C.
 	Ftctl(ctx context.Context, process Process, args []string) Result
 	// Status returns what ftctl status would show on a host within a second, or the zero value if it would fail.
-	Status(on ft.HostID) (ft.Status, error)
+	Status(on ft.HostID) (overview.Status, error)
 	// Act performs an action on a guest, as an operator would. An error means that the action was refused, which is normal in a
 	// scenario.
 	Act(on ft.HostID, uuid string, action Action, argument string) error

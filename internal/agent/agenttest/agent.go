@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/operationtest"
@@ -62,7 +63,7 @@ type Agent struct {
 	Sickness        string // Sickness is what a checkup finds: "warning", "error", or nothing.
 
 	// These are scripted answers. While one is not zero, it replaces the answer that follows from the cluster.
-	Reported      ft.Status
+	Reported      overview.Status
 	Proposal      ft.Plan
 	Leaving       ft.Plan      // Leaving is the plan for PlanRequest.Leave.
 	Current       wire.RunView // Current is the latest run.
@@ -76,7 +77,7 @@ type Agent struct {
 
 	// These hooks may be nil. They are called with the lock held.
 	Before       func(request any) error // Before gets each request that is recorded for Sent, and may fail it. See On.
-	OnStatus     func(*ft.Status)        // OnStatus changes a status before its list of guests is added.
+	OnStatus     func(*overview.Status)  // OnStatus changes a status before its list of guests is added.
 	OnEvents     func(wire.EventFilter) ([]ft.Event, error)
 	OnProtectAll func(wire.ProtectAllRequest) wire.ProtectAll
 	OnRestore    func(wire.RestoreRequest) error // OnRestore replaces the guest's host, also in dry runs.

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -61,7 +62,7 @@ func (a *Agent) RetiredCopy(_ context.Context, guest string) (wire.RetiredCopy, 
 		retired := time.Date(2026, 1, 5, 14, 30, 0, 0, time.UTC)
 		return wire.RetiredCopy{Guest: guest, UUID: "6f1c2a9e-3b7d-4e58-9a41-0c5d8e2f7b13", Host: "host-a", Retired: retired, Shared: []string{"vdb"}}, nil
 	}
-	if !slices.ContainsFunc(a.status().Guests, func(g ft.GuestStatus) bool { return g.Name == guest }) {
+	if !slices.ContainsFunc(a.status().Guests, func(g overview.GuestStatus) bool { return g.Name == guest }) {
 		return wire.RetiredCopy{}, fault(ft.FaultInput, "", "host-a has no guest %q", guest)
 	}
 	return wire.RetiredCopy{}, fault(ft.FaultRefused, "", "%s on host-a is not an old copy left behind by a failover", guest)

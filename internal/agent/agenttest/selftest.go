@@ -4,13 +4,14 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
 // No guest can start on these hosts, and host-f has no pool. The lab has the rounds that get further.
 
 // SelftestStatus implements api.Selftest.
-func (a *Agent) SelftestStatus(ctx context.Context) (ft.Status, error) { return a.Status(ctx) }
+func (a *Agent) SelftestStatus(ctx context.Context) (overview.Status, error) { return a.Status(ctx) }
 
 // SelftestHost implements api.Selftest.
 func (a *Agent) SelftestHost(_ context.Context, host ft.HostID) (wire.SelftestHost, error) {

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/status"
@@ -16,16 +17,16 @@ import (
 const unsettledReason = "hosts joined or left less than 2s ago"
 
 // Status implements api.Operator.
-func (a *Agent) Status(context.Context) (ft.Status, error) {
+func (a *Agent) Status(context.Context) (overview.Status, error) {
 	a.Lock()
 	defer a.Unlock()
 	if err := a.leaderFault(); err != nil {
-		return ft.Status{}, err
+		return overview.Status{}, err
 	}
 	return a.status(), nil
 }
 
-func (a *Agent) status() ft.Status {
+func (a *Agent) status() overview.Status {
 	isScripted := isSet(&a.Reported) || len(a.Layout.Hosts) == 0
 	s := a.Reported
 	if !isScripted {
@@ -42,11 +43,11 @@ func (a *Agent) status() ft.Status {
 }
 
 // WithGuestList completes a status as a leader does, unless it has its own list of guests.
-func WithGuestList(s ft.Status) ft.Status {
+func WithGuestList(s overview.Status) overview.Status {
 	switch {
 	case s.GuestCount != nil:
 	case s.Guests != nil:
-		s.GuestCount = &ft.GuestCount{}
+		s.GuestCount = &overview.GuestCount{}
 	default:
 		s.Pairs, s.Hosts = slices.Clone(s.Pairs), slices.Clone(s.Hosts)
 		status.PublishFromPairs(&s)
@@ -54,7 +55,7 @@ func WithGuestList(s ft.Status) ft.Status {
 	return s
 }
 
-func (a *Agent) statusOfLayout() ft.Status {
+func (a *Agent) statusOfLayout() overview.Status {
 	s := fdmatrix.Status(a.snapshot())
 	s.Leader, s.Term = new(a.leader()), term
 	s.ViewAgeS = 1.2
@@ -72,7 +73,7 @@ func (a *Agent) statusOfLayout() ft.Status {
 	return s
 }
 
-func (a *Agent) listGuests(s *ft.Status) {
+func (a *Agent) listGuests(s *overview.Status) {
 	var v ft.View
 	for _, g := range a.Unpaired {
 		if ft.PairByName(a.Layout.Pairs, ft.PairName(g.Name)) == nil {
@@ -122,7 +123,7 @@ func (a *Agent) pair(name string) (*ft.Pair, error) {
 	if i := slices.IndexFunc(a.Layout.Pairs, func(p ft.Pair) bool { return p.Name == name }); i >= 0 {
 		return &a.Layout.Pairs[i], nil
 	}
-	if i := slices.IndexFunc(a.Reported.Pairs, func(p ft.PairStatus) bool { return p.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(a.Reported.Pairs, func(p overview.PairStatus) bool { return p.Name == name }); i >= 0 {
 		reported := a.Reported.Pairs[i]
 		p := &ft.Pair{Name: name, Mechanism: reported.Mechanism, Primary: &ft.Instance{}}
 		if reported.Primary != nil {

@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -32,10 +33,10 @@ type fakeLeader = agenttest.Agent
 func withFakeLeader(t *testing.T, test func(ctx context.Context, t *testing.T, f *fakeLeader, s *Service)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeLeader{Archived: map[string]agenttest.ArchivedGuests{"far": {}, "near": {}}, Reported: ft.Status{
-			Settled: true, GuestCount: &ft.GuestCount{Guests: 1}, Archives: []ft.Archive{{Name: "far"}, {Name: "near"}},
-			Pairs:  []ft.PairStatus{pairOfWeb()},
-			Guests: []ft.GuestStatus{{Name: "web", UUID: "u-1", Pair: "web", Host: "host-b", State: ft.ServiceRunning, Archived: []ft.Archived{{Archive: "far"}, {Archive: "near"}}}},
+		f := &fakeLeader{Archived: map[string]agenttest.ArchivedGuests{"far": {}, "near": {}}, Reported: overview.Status{
+			Settled: true, GuestCount: &overview.GuestCount{Guests: 1}, Archives: []ft.Archive{{Name: "far"}, {Name: "near"}},
+			Pairs:  []overview.PairStatus{pairOfWeb()},
+			Guests: []overview.GuestStatus{{Name: "web", UUID: "u-1", Pair: "web", Host: "host-b", State: overview.ServiceRunning, Archived: []ft.Archived{{Archive: "far"}, {Archive: "near"}}}},
 		}}
 		f.FailoverViews = []wire.FailoverView{{}}
 		s := &Service{Cluster: f, ReadOnlyStatus: f.Status, Operations: f.NewEngine(f)}
@@ -45,8 +46,8 @@ func withFakeLeader(t *testing.T, test func(ctx context.Context, t *testing.T, f
 	})
 }
 
-func pairOfWeb() ft.PairStatus {
-	return ft.PairStatus{Name: "web", Mechanism: ft.MechanismMirror, Protection: &ft.PairProtection{}}
+func pairOfWeb() overview.PairStatus {
+	return overview.PairStatus{Name: "web", Mechanism: ft.MechanismMirror, Protection: &ft.PairProtection{}}
 }
 
 // archiveWeb gives web restore points on the archive far.
@@ -213,7 +214,7 @@ func TestARollbackNeedsAUsableRestorePoint(t *testing.T) {
 		{published.Restore{Archive: "moon", Point: 1}, func(*fakeLeader) {}, `there is no archive "moon"`},
 		{published.Restore{Archive: "far", Point: 2}, func(*fakeLeader) {}, "has no restore point 2"},
 		{published.Restore{Archive: "near", Point: 1}, func(*fakeLeader) {}, "has no restore point 1"},
-		{first, func(f *fakeLeader) { f.Reported.Guests[0].Lost = &ft.LostGuest{} }, "no usable copy"},
+		{first, func(f *fakeLeader) { f.Reported.Guests[0].Lost = &overview.LostGuest{} }, "no usable copy"},
 		{first, func(f *fakeLeader) { archiveWeb(f, wire.PointSummary{Number: 1, Damaged: "a block is missing"}) }, "is damaged"},
 		{first, func(f *fakeLeader) {
 			web := f.Archived["far"]["u-1"]
@@ -252,11 +253,11 @@ func TestTheNextLeaderProtectsAGuestOnSharedStorageAgain(t *testing.T) {
 			case wire.ProtectRequest:
 				if !r.Check {
 					protections = append(protections, r)
-					f.Reported.Pairs, f.Reported.Guests[0].Pair = []ft.PairStatus{pairOfWeb()}, "web"
+					f.Reported.Pairs, f.Reported.Guests[0].Pair = []overview.PairStatus{pairOfWeb()}, "web"
 				}
 			case wire.WantReplicas:
 				specs = append(specs, r.Specs...)
-				f.Reported.Guests[0].Protection = ft.ProtectionLevelProtected
+				f.Reported.Guests[0].Protection = overview.ProtectionLevelProtected
 			}
 			return nil
 		}
@@ -292,9 +293,9 @@ func TestATaskSaysThatItsGuestWasDeleted(t *testing.T) {
 
 func TestADeadHostHasNoFreeCapacity(t *testing.T) {
 	for state, want := range map[ft.HostState]bool{ft.StateAlive: true, ft.StateDead: false} {
-		h := ft.HostStatus{Usage: &ft.HostUsage{}}
+		h := overview.HostStatus{Usage: &overview.HostUsage{}}
 		h.State = state
-		if got := hostOf(&ft.Status{}, &h); (got.MemoryMiB != nil) != want {
+		if got := hostOf(&overview.Status{}, &h); (got.MemoryMiB != nil) != want {
 			t.Errorf("%v: got the memory %+v", state, got.MemoryMiB)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -57,7 +58,7 @@ func (s *Service) GetHost(ctx context.Context, r published.HostRequest) (publish
 	return published.Host{}, cmp.Or(err, notFound(fmt.Sprintf("there is no host %q", r.Host)))
 }
 
-func hostOf(status *ft.Status, h *ft.HostStatus) published.Host {
+func hostOf(status *overview.Status, h *overview.HostStatus) published.Host {
 	host := published.Host{
 		Name: string(h.Name), State: h.State.String(), FaultDomain: string(h.FaultDomain), Labels: map[string][]string{},
 		Voter: status.Failover != nil && slices.Contains(status.Failover.Voters, h.Name), Cordoned: h.Cordoned, Draining: h.Draining, Problem: h.Detail,

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -57,7 +58,7 @@ func (s *Service) DiscardStaleCopy(ctx context.Context, r published.GuestChange[
 }
 
 // requireReported returns an error unless the status shows all stale copies of a host.
-func requireReported(status *ft.Status, name ft.HostID) error {
+func requireReported(status *overview.Status, name ft.HostID) error {
 	switch host := status.HostsByName()[name]; {
 	case !status.Settled:
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: "not all hosts have reported their stale copies yet", NotApplied: true}

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/drain"
@@ -42,14 +43,14 @@ func (s *Service) ReopenHost(ctx context.Context, r published.HostChange[publish
 	}
 	// There was no such drain. The hosts may not exist, or may be part of another drain.
 	status, hosts, err := s.findHosts(ctx, r.Host)
-	if slices.ContainsFunc(status.Hosts, func(h ft.HostStatus) bool { return h.Draining && slices.Contains(hosts, h.Name) }) {
+	if slices.ContainsFunc(status.Hosts, func(h overview.HostStatus) bool { return h.Draining && slices.Contains(hosts, h.Name) }) {
 		return task, refused(r.Host+" is draining because of a drain with another target", "reopen that target; ftctl status lists the drains")
 	}
 	return task, err
 }
 
 // findHosts returns the status, and the hosts that a name or a fault domain selects.
-func (s *Service) findHosts(ctx context.Context, target string) (status ft.Status, hosts []ft.HostID, err error) {
+func (s *Service) findHosts(ctx context.Context, target string) (status overview.Status, hosts []ft.HostID, err error) {
 	snapshot, err := s.Cluster.Snapshot(ctx)
 	if err != nil {
 		return status, nil, err

@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
 )
@@ -37,10 +38,10 @@ func (s *Service) GetGuest(ctx context.Context, r published.GuestRequest) (publi
 }
 
 // findGuest returns the status, and the guest to which a name or a UUID refers.
-func (s *Service) findGuest(ctx context.Context, name string) (ft.Status, ft.GuestStatus, error) {
+func (s *Service) findGuest(ctx context.Context, name string) (overview.Status, overview.GuestStatus, error) {
 	status, err := s.Cluster.Status(ctx)
 	if err != nil {
-		return status, ft.GuestStatus{}, err
+		return status, overview.GuestStatus{}, err
 	}
 	guest, err := operation.FindGuest(&status, name)
 	if err != nil {
@@ -50,7 +51,7 @@ func (s *Service) findGuest(ctx context.Context, name string) (ft.Status, ft.Gue
 }
 
 // guestOf converts the status of a guest. pair is nil for a guest without protection.
-func guestOf(status *ft.Status, g *ft.GuestStatus, pair *ft.PairStatus) published.Guest {
+func guestOf(status *overview.Status, g *overview.GuestStatus, pair *overview.PairStatus) published.Guest {
 	guest := published.Guest{
 		Name: g.Name, UUID: g.UUID, State: string(g.State), Host: string(g.Host), Protection: string(g.Protection), Kind: g.Kind,
 		Replicas: []published.Replica{}, Problem: g.Reason, ReasonCodes: g.ReasonCodes,
@@ -72,7 +73,7 @@ func guestOf(status *ft.Status, g *ft.GuestStatus, pair *ft.PairStatus) publishe
 }
 
 // optionsOf returns the options in the cluster state that the status shows for a guest. pair may be nil.
-func optionsOf(g *ft.GuestStatus, pair *ft.PairStatus) (o ft.Options) {
+func optionsOf(g *overview.GuestStatus, pair *overview.PairStatus) (o ft.Options) {
 	if pair != nil && pair.Protection != nil {
 		o.Start = pair.Protection.Start
 		o.Hosts = pair.Protection.Hosts

@@ -7,14 +7,15 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/disk"
 	"ftagent/internal/operation/engine"
 	"ftagent/internal/operation/power"
 )
 
-func hostB(state ft.HostState, problem string) []ft.HostStatus {
-	return []ft.HostStatus{{Host: ft.Host{Name: "host-b", State: state}, Detail: problem}}
+func hostB(state ft.HostState, problem string) []overview.HostStatus {
+	return []overview.HostStatus{{Host: ft.Host{Name: "host-b", State: state}, Detail: problem}}
 }
 
 func failoverOfWeb() operation.Goal {
@@ -24,7 +25,7 @@ func failoverOfWeb() operation.Goal {
 func TestARequestIsRefusedIfTheHostHasAnotherNameForItsGuest(t *testing.T) {
 	for _, goal := range []operation.Goal{
 		failoverOfWeb(),
-		disk.DiscardOf(ft.StaleCopy{Name: "web", UUID: "u-1", Host: "host-b"}),
+		disk.DiscardOf(overview.StaleCopy{Name: "web", UUID: "u-1", Host: "host-b"}),
 	} {
 		withFakeLeader(t, func(ctx context.Context, t *testing.T, f *fakeLeader, s *Service) {
 			f.Reported.Hosts = hostB(ft.StateAlive, "")
@@ -37,7 +38,7 @@ func TestARequestIsRefusedIfTheHostHasAnotherNameForItsGuest(t *testing.T) {
 }
 
 func TestAFailoverDoesNotWaitForAHostThatCannotAnswer(t *testing.T) {
-	for _, hosts := range [][]ft.HostStatus{hostB(ft.StateDead, ""), hostB(ft.StateSuspect, ""), hostB(ft.StateAlive, "libvirt does not answer")} {
+	for _, hosts := range [][]overview.HostStatus{hostB(ft.StateDead, ""), hostB(ft.StateSuspect, ""), hostB(ft.StateAlive, "libvirt does not answer")} {
 		withFakeLeader(t, func(ctx context.Context, t *testing.T, f *fakeLeader, s *Service) {
 			f.Reported.Hosts = hosts
 			s.Operations.ReadGuest = func(ctx context.Context, _ ft.HostID, _ string) (ft.Guest, error) {

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/goals"
@@ -24,7 +25,7 @@ const defaultShutdownWait = 2 * time.Minute
 
 // RestoreGuest implements published.Service.
 func (s *Service) RestoreGuest(ctx context.Context, r published.GuestChange[published.Restore]) (published.Task, error) {
-	var guests []ft.GuestStatus
+	var guests []overview.GuestStatus
 	var findErr error
 	describe := func(scope operation.Scope, p *preview) *restoring.Restore {
 		guests, findErr = guestsToRollBack(p, r.Body.With)
@@ -64,14 +65,14 @@ func (s *Service) RestoreGuest(ctx context.Context, r published.GuestChange[publ
 }
 
 // guestsToRollBack returns the guest of a request, followed by the others that it names.
-func guestsToRollBack(p *preview, others []string) ([]ft.GuestStatus, error) {
-	guests := []ft.GuestStatus{p.guest}
+func guestsToRollBack(p *preview, others []string) ([]overview.GuestStatus, error) {
+	guests := []overview.GuestStatus{p.guest}
 	for _, name := range others {
 		g, err := operation.FindGuest(&p.status, name)
 		if err != nil {
 			return guests, err
 		}
-		if slices.ContainsFunc(guests, func(other ft.GuestStatus) bool { return other.UUID == g.UUID }) {
+		if slices.ContainsFunc(guests, func(other overview.GuestStatus) bool { return other.UUID == g.UUID }) {
 			return guests, &ft.Fault{Code: ft.FaultInput, Text: g.Name + " is named twice"}
 		}
 		guests = append(guests, g)
@@ -80,7 +81,7 @@ func guestsToRollBack(p *preview, others []string) ([]ft.GuestStatus, error) {
 }
 
 // rollbackCommand returns the command that repeats a rollback. source is that of the first guest.
-func rollbackCommand(s ft.Status, guests []ft.GuestStatus, source ft.RestoreSource, noStart bool) string {
+func rollbackCommand(s overview.Status, guests []overview.GuestStatus, source ft.RestoreSource, noStart bool) string {
 	words := []string{"ftctl restore"}
 	for _, g := range guests {
 		words = append(words, text.Shell(g.Name))
@@ -93,7 +94,7 @@ func rollbackCommand(s ft.Status, guests []ft.GuestStatus, source ft.RestoreSour
 }
 
 // findSources returns the restore point that a request selects for the first guest, and those of the same instant for the others.
-func (s *Service) findSources(ctx context.Context, p *preview, guests []ft.GuestStatus, want published.Restore) (sources []ft.RestoreSource, err error) {
+func (s *Service) findSources(ctx context.Context, p *preview, guests []overview.GuestStatus, want published.Restore) (sources []ft.RestoreSource, err error) {
 	archive, err := archiveOf(p, want.Archive)
 	if err != nil {
 		return nil, err

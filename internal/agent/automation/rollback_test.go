@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation/engine"
 	"ftagent/internal/operation/restore"
@@ -19,7 +20,7 @@ func TestSeveralGuestsAreRolledBackToOneInstant(t *testing.T) {
 		noon := wire.Occasion{Instant: "noon"} // Only the restore points 2 and 7 are from one instant.
 		archiveWeb(f, wire.PointSummary{Number: 1}, wire.PointSummary{Number: 2, Occasion: noon})
 		f.Archived["far"]["u-2"] = wire.ArchivedGuest{Name: "db", Points: []wire.PointSummary{{Number: 1}, {Number: 7, Occasion: noon}}}
-		f.Reported.Guests = append(f.Reported.Guests, ft.GuestStatus{Name: "db", UUID: "u-2", Host: "host-c", State: ft.ServiceRunning})
+		f.Reported.Guests = append(f.Reported.Guests, overview.GuestStatus{Name: "db", UUID: "u-2", Host: "host-c", State: overview.ServiceRunning})
 		request := published.Restore{RequestID: "1", Archive: "far", Point: 1, With: []string{"db"}, NoUndo: true}
 		if _, err := s.RestoreGuest(ctx, changeOfWeb(request)); !ft.HasCode(err, ft.FaultRefused) || !strings.Contains(err.Error(), "not taken at one instant") {
 			t.Errorf("got %v, want a refusal of separate restore points", err)

@@ -5,7 +5,7 @@ package automation
 import (
 	"context"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/engine"
 )
@@ -17,6 +17,6 @@ type Service struct {
 	Cluster    operation.Cluster
 	Operations *engine.Service
 	// ReadOnlyStatus returns a status that concurrent requests share.
-	ReadOnlyStatus func(context.Context) (ft.Status, error)
+	ReadOnlyStatus func(context.Context) (overview.Status, error)
 	Reports
 }

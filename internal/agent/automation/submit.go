@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/engine"
 	"ftagent/internal/operation/goals"
@@ -19,13 +20,13 @@ import (
 type preview struct {
 	// run shows the side effects of the change, which become the notes of its task.
 	run    *operation.Run
-	status ft.Status
-	guest  ft.GuestStatus
-	pair   *ft.PairStatus // pair is nil for a guest that is in no pair.
+	status overview.Status
+	guest  overview.GuestStatus
+	pair   *overview.PairStatus // pair is nil for a guest that is in no pair.
 	notes  []string
 }
 
-func (s *Service) newPreview(ctx context.Context, status ft.Status) *preview {
+func (s *Service) newPreview(ctx context.Context, status overview.Status) *preview {
 	p := &preview{status: status}
 	note := func(line string) { p.notes = append(p.notes, line) }
 	p.run = operation.Local(s.Cluster.Status, operation.Previewing, ft.AuditInfo{By: api.Author(ctx)}, operation.Lines(note))

@@ -16,6 +16,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/webui"
 	"ftagent/internal/sim/memnet"
@@ -24,8 +25,8 @@ import (
 // quiet is a cluster without hosts.
 type quiet struct{ webui.Source } // nothing else is asked of it
 
-func (quiet) Status(context.Context) (ft.Status, error) {
-	return ft.Status{GuestCount: &ft.GuestCount{}}, nil
+func (quiet) Status(context.Context) (overview.Status, error) {
+	return overview.Status{GuestCount: &overview.GuestCount{}}, nil
 }
 
 func (quiet) Operations(context.Context) (wire.OperationList, error) {

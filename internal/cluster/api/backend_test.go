@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -20,7 +21,7 @@ type call struct {
 
 // backend records its calls, and returns recognizable values.
 type backend struct {
-	pairs []ft.PairStatus // in Status
+	pairs []overview.PairStatus // in Status
 	host  ft.HostID
 
 	mu      sync.Mutex
@@ -121,12 +122,12 @@ func (b *backend) TakeProbe(_ context.Context, peer ft.HostID, r wire.ProbeReque
 	return wire.ProbeAnswer{MigrationURI: "qemu+tls://host-a/system", Memory: &wire.ProbePort{Address: "host-a:49215", Token: "t"}}, b.got("visit", peer, r)
 }
 
-func (b *backend) Status(context.Context) (ft.Status, error) {
-	return ft.Status{Version: 1, Leader: &b.host, Term: 4, Level: ft.LevelRack, Pairs: b.pairs, GuestCount: &ft.GuestCount{}}, b.got("status", "", nil)
+func (b *backend) Status(context.Context) (overview.Status, error) {
+	return overview.Status{Version: 1, Leader: &b.host, Term: 4, Level: ft.LevelRack, Pairs: b.pairs, GuestCount: &overview.GuestCount{}}, b.got("status", "", nil)
 }
 
 func (b *backend) Snapshot(context.Context) (ft.Snapshot, error) {
-	return snapshot, b.got("snapshot", "", nil)
+	return exampleSnapshot, b.got("snapshot", "", nil)
 }
 
 func (b *backend) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
@@ -342,8 +343,8 @@ func (b *backend) Failback(_ context.Context, r wire.FailbackRequest) (wire.Fail
 	return wire.FailbackPlan{Version: 1}, b.got("failback", "", r)
 }
 
-func (b *backend) Discard(_ context.Context, r wire.DiscardRequest) (ft.StaleCopy, error) {
-	return ft.StaleCopy{UUID: r.UUID}, b.got("discard", "", r)
+func (b *backend) Discard(_ context.Context, r wire.DiscardRequest) (overview.StaleCopy, error) {
+	return overview.StaleCopy{UUID: r.UUID}, b.got("discard", "", r)
 }
 
 func (b *backend) Resize(_ context.Context, r wire.ResizeRequest) (wire.Resized, error) {
@@ -557,7 +558,7 @@ func plan(id, reason string) ft.Plan {
 // view returns a run that is recognizable by who applied it.
 func view(by string) wire.RunView { return wire.RunView{Run: ft.Run{Plan: plan("p-1", ""), By: by}} }
 
-var snapshot = ft.Snapshot{
+var exampleSnapshot = ft.Snapshot{
 	Version: 1, Policy: ft.DefaultPolicy(),
 	Hosts: []ft.Host{{Name: "host-a", Labels: ft.Labels{Rack: "fd1"}}},
 	Pairs: []ft.Pair{},

@@ -6,12 +6,13 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
 // Status implements [Operator.Status].
-func (d Direct) Status(ctx context.Context) (ft.Status, error) {
-	return callDirectly(ctx, d, "GET /v1/status", func(ctx context.Context) (ft.Status, error) { return d.operator.Status(ctx) })
+func (d Direct) Status(ctx context.Context) (overview.Status, error) {
+	return callDirectly(ctx, d, "GET /v1/status", func(ctx context.Context) (overview.Status, error) { return d.operator.Status(ctx) })
 }
 
 // Snapshot implements [Operator.Snapshot].
@@ -180,8 +181,8 @@ func (d Direct) Unprotect(ctx context.Context, a0 wire.UnprotectRequest) (wire.U
 }
 
 // Discard implements [Operator.Discard].
-func (d Direct) Discard(ctx context.Context, a0 wire.DiscardRequest) (ft.StaleCopy, error) {
-	return callDirectly(ctx, d, "POST /v1/discards", func(ctx context.Context) (ft.StaleCopy, error) { return d.operator.Discard(ctx, a0) })
+func (d Direct) Discard(ctx context.Context, a0 wire.DiscardRequest) (overview.StaleCopy, error) {
+	return callDirectly(ctx, d, "POST /v1/discards", func(ctx context.Context) (overview.StaleCopy, error) { return d.operator.Discard(ctx, a0) })
 }
 
 // WantReplicas implements [Operator.WantReplicas].

@@ -8,6 +8,7 @@ import (
 	"iter"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -54,7 +55,7 @@ func callDirectly[A any](ctx context.Context, d Direct, pattern string, method f
 		return answer, cmp.Or(ctx.Err(), errorOf(toFault(err)))
 	}
 	// A status is built for each request, and is too large to be copied at each poll.
-	if _, isStatus := any(result).(ft.Status); isStatus {
+	if _, isStatus := any(result).(overview.Status); isStatus {
 		return result, nil
 	}
 	// Callers modify their answers, and a result may share memory with the ledger.

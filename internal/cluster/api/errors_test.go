@@ -105,7 +105,7 @@ func TestWhatCurlSees(t *testing.T) {
 		want                     string
 	}{
 		{name: "no html escapes", method: "POST", path: "/v1/plans", body: "{}", code: 200, want: `"reason":"a <b> & c"`},
-		{name: "canonical snapshot", method: "GET", path: "/v1/snapshot", code: 200, want: string(snapshot.Canonical())},
+		{name: "canonical snapshot", method: "GET", path: "/v1/snapshot", code: 200, want: string(exampleSnapshot.Canonical())},
 		{name: "accepted", method: "POST", path: "/v1/plans/p-1/apply", body: `{"by":"x"}`, code: 202},
 		{name: "nothing to say", method: "DELETE", path: "/v1/pairs/vm-1", code: 204},
 		{

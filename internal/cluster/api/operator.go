@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -21,7 +22,7 @@ import (
 type Operator interface {
 	OperationService
 
-	Status(ctx context.Context) (ft.Status, error)
+	Status(ctx context.Context) (overview.Status, error)
 	Snapshot(ctx context.Context) (ft.Snapshot, error)
 	History(ctx context.Context) (wire.History, error)
 	// Events yields the events in the ledger. If f.Follow is set, it continues with new events until ctx ends. An error is
@@ -50,7 +51,7 @@ type Operator interface {
 	// Unprotect permanently ends the protection of a guest. The response describes the guest even in a dry run.
 	Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unprotected, error)
 	// Discard removes a stale copy of a guest, and returns its description.
-	Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, error)
+	Discard(ctx context.Context, r wire.DiscardRequest) (overview.StaleCopy, error)
 	SetGroup(ctx context.Context, g ft.GroupSet) error
 	UnsetGroup(ctx context.Context, name string) error
 	Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error)

@@ -6,12 +6,13 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
 // Status implements [Operator.Status].
-func (c *Client) Status(ctx context.Context) (ft.Status, error) {
-	return ask[ft.Status](ctx, c, "GET", "/v1/status", nil)
+func (c *Client) Status(ctx context.Context) (overview.Status, error) {
+	return ask[overview.Status](ctx, c, "GET", "/v1/status", nil)
 }
 
 // Snapshot implements [Operator.Snapshot].
@@ -180,8 +181,8 @@ func (c *Client) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.U
 }
 
 // Discard implements [Operator.Discard].
-func (c *Client) Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, error) {
-	return ask[ft.StaleCopy](ctx, c, "POST", "/v1/discards", r)
+func (c *Client) Discard(ctx context.Context, r wire.DiscardRequest) (overview.StaleCopy, error) {
+	return ask[overview.StaleCopy](ctx, c, "POST", "/v1/discards", r)
 }
 
 // ChangeRules implements [Operator.ChangeRules].

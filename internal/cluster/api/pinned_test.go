@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
 	"ftagent/test/golden"
 )
@@ -213,7 +214,13 @@ func checkRoute(t *testing.T, f *golden.File, route string, method reflect.Value
 	var answer reflect.Value
 	if method.Type().NumOut() > 1 {
 		answer = reflect.New(method.Type().Out(0))
-		agent.answer = f.Answer(route+" answer", answer.Interface())
+		pinned := answer.Interface()
+		if _, isSnapshot := pinned.(*ft.Snapshot); isSnapshot { // Its line also pins the keys that ftctl adds to a dump.
+			dump := new(snapshot.Dump)
+			pinned = dump
+			answer = reflect.ValueOf(&dump.Snapshot)
+		}
+		agent.answer = f.Answer(route+" answer", pinned)
 	}
 
 	results := method.Call(args)

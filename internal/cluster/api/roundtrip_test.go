@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -55,7 +56,7 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Version(ctx) },
 		},
 		{
-			name: "status", want: call{Name: "status"}, gives: ft.Status{Version: 1, Leader: &at, Term: 4, Level: ft.LevelRack, GuestCount: &ft.GuestCount{}},
+			name: "status", want: call{Name: "status"}, gives: overview.Status{Version: 1, Leader: &at, Term: 4, Level: ft.LevelRack, GuestCount: &overview.GuestCount{}},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Status(ctx) },
 		},
 		{
@@ -108,7 +109,7 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
-			name: "snapshot", want: call{Name: "snapshot"}, gives: snapshot,
+			name: "snapshot", want: call{Name: "snapshot"}, gives: exampleSnapshot,
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Snapshot(ctx) },
 		},
 		{

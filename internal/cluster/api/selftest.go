@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -19,7 +20,7 @@ type Selftest interface {
 	ReadSelftest(ctx context.Context, host ft.HostID, uuid string) (wire.SelftestReading, error)
 
 	// SelftestStatus returns the cluster status including test guests, which Status omits.
-	SelftestStatus(ctx context.Context) (ft.Status, error)
+	SelftestStatus(ctx context.Context) (overview.Status, error)
 	// ForgetSelftests removes the ledger's records of test guests that no longer exist on any host.
 	ForgetSelftests(ctx context.Context) error
 }
@@ -61,8 +62,8 @@ func (c *Client) ReadSelftest(ctx context.Context, host ft.HostID, uuid string) 
 }
 
 // SelftestStatus returns the cluster status including test guests, which Status omits.
-func (c *Client) SelftestStatus(ctx context.Context) (ft.Status, error) {
-	return get[ft.Status](ctx, c, "/v1/selftest/status")
+func (c *Client) SelftestStatus(ctx context.Context) (overview.Status, error) {
+	return get[overview.Status](ctx, c, "/v1/selftest/status")
 }
 
 // ForgetSelftests removes the ledger's records of test guests that no longer exist on any host.

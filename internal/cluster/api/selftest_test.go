@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -23,8 +24,8 @@ func (b *backend) ReadSelftest(_ context.Context, _ ft.HostID, uuid string) (wir
 	return wire.SelftestReading{}, b.got("read selftest", "", uuid)
 }
 
-func (b *backend) SelftestStatus(context.Context) (ft.Status, error) {
-	return ft.Status{}, b.got("selftest status", "", nil)
+func (b *backend) SelftestStatus(context.Context) (overview.Status, error) {
+	return overview.Status{}, b.got("selftest status", "", nil)
 }
 
 func (b *backend) ForgetSelftests(context.Context) error { return b.got("forget selftests", "", nil) }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/maintain"
 )
@@ -19,7 +20,7 @@ type contact struct {
 }
 
 // read returns the cluster's status. If the contact does not respond, it tries the next fallback.
-func (c *contact) read(ctx context.Context) (ft.Status, error) {
+func (c *contact) read(ctx context.Context) (overview.Status, error) {
 	s, err := c.readFrom(ctx, c.name)
 	if maintain.HasNoLeader(err) && len(c.fallbacks) > 0 {
 		next := c.fallbacks[0]
@@ -32,14 +33,14 @@ func (c *contact) read(ctx context.Context) (ft.Status, error) {
 }
 
 // readFrom requests the status from one host. If the host responds, it becomes the contact, and the other live hosts become the fallbacks.
-func (c *contact) readFrom(ctx context.Context, name string) (ft.Status, error) {
+func (c *contact) readFrom(ctx context.Context, name string) (overview.Status, error) {
 	cluster, err := c.connect(name)
 	if err != nil {
-		return ft.Status{}, err
+		return overview.Status{}, err
 	}
 	s, err := cluster.Status(ctx)
 	if err != nil {
-		return ft.Status{}, err
+		return overview.Status{}, err
 	}
 	c.Cluster = cluster
 	c.name = name

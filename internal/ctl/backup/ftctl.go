@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 )
 
@@ -41,8 +42,8 @@ type Ftctl struct {
 
 	// These read the cluster and this machine.
 	Connect      func() (Cluster, error)
-	Status       func(context.Context) (ft.Status, error)
-	MissingNamed func(s *ft.Status, name string) *ft.DeletedGuest
+	Status       func(context.Context) (overview.Status, error)
+	MissingNamed func(s *overview.Status, name string) *ft.DeletedGuest
 	Machine      func() *setup.Machine
 
 	// These make a change that needs no operation.

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	restoring "ftagent/internal/operation/restore"
@@ -63,7 +64,7 @@ func (n *pointNow) takeOnce(ctx context.Context, names []string) error {
 		return err
 	}
 	s := r.Status
-	var guests []ft.GuestStatus
+	var guests []overview.GuestStatus
 	nameOf := map[string]string{} // by UUID
 	for _, name := range names {
 		p, err := operation.LookupPair(s, name)

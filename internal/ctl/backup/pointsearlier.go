@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 )
 
@@ -21,16 +22,16 @@ import (
 
 // earlierUUIDs returns the UUIDs of the guests with the given name that an archive has, but the cluster no longer has. archived
 // maps the UUIDs of the archive's guests to their names.
-func earlierUUIDs(s ft.Status, archived map[string]string, name string) []string {
+func earlierUUIDs(s overview.Status, archived map[string]string, name string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(archived)), func(uuid string) bool {
 		g := operation.GuestWithUUID(s, uuid)
-		exists := g.UUID != "" && g.State != ft.ServiceUnknown // The status lists a deleted guest as unknown for as long as a replica remains.
+		exists := g.UUID != "" && g.State != overview.ServiceUnknown // The status lists a deleted guest as unknown for as long as a replica remains.
 		return archived[uuid] != name || exists
 	})
 }
 
 // earlierGuests returns an archive's restore points of the earlier guests with the given name, the most recent guest first.
-func earlierGuests(ctx context.Context, cl Cluster, s ft.Status, archive, name string) ([]ui.GuestPoints, error) {
+func earlierGuests(ctx context.Context, cl Cluster, s overview.Status, archive, name string) ([]ui.GuestPoints, error) {
 	archived, err := cl.ArchivedNames(ctx, archive)
 	if err != nil {
 		return nil, err
@@ -49,7 +50,7 @@ func earlierGuests(ctx context.Context, cl Cluster, s ft.Status, archive, name s
 
 // restoreEarlierCommand returns the command that restores an earlier guest as a copy, because its own name belongs to its
 // successor.
-func restoreEarlierCommand(s ft.Status, g ui.GuestPoints, copyName string) string {
+func restoreEarlierCommand(s overview.Status, g ui.GuestPoints, copyName string) string {
 	command := fmt.Sprintf("ftctl restore %s --in-place --as %s", text.Shell(g.UUID), text.Shell(copyName))
 	if len(s.Archives) > 1 {
 		command += " --archive " + g.Archive
@@ -96,7 +97,7 @@ func (r *clusterRestore) isWanted(p ui.PointSummary) bool {
 
 // hasWantedPoint reports whether any archive has a restore point of g that matches --at. If so, the restore has failed for
 // another reason.
-func (r *clusterRestore) hasWantedPoint(ctx context.Context, g ft.GuestStatus) bool {
+func (r *clusterRestore) hasWantedPoint(ctx context.Context, g overview.GuestStatus) bool {
 	return slices.ContainsFunc(r.initialStatus.Archives, func(entry ft.Archive) bool {
 		found, _ := findArchived(ctx, r.cl, entry.Name, g.Name, g.UUID) // An archive that does not respond offers no restore points.
 		return found != nil && slices.ContainsFunc(found.Points, r.isWanted)
@@ -106,7 +107,7 @@ func (r *clusterRestore) hasWantedPoint(ctx context.Context, g ft.GuestStatus) b
 // withEarlierReadable returns the UUIDs of the invited guests, plus those of earlier guests with the same names. Without them, a
 // new invitation would lock the cluster out of the earlier guests' restore points. Only guests that the archive could already
 // read are added, because the list comes from the archive, which must not be able to extend its own access.
-func withEarlierReadable(ctx context.Context, cl Cluster, s ft.Status, archive string, uuids []string) []string {
+func withEarlierReadable(ctx context.Context, cl Cluster, s overview.Status, archive string, uuids []string) []string {
 	archiveIndex := slices.IndexFunc(s.Archives, func(entry ft.Archive) bool { return entry.Name == archive })
 	if archiveIndex < 0 || len(uuids) == 0 {
 		return uuids

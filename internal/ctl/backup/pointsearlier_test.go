@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 const (
@@ -22,10 +23,10 @@ func (twoGuestsNamedDB) ArchivedNames(context.Context, string) (map[string]strin
 
 func TestANewInvitationKeepsAnEarlierGuestOnlyIfItWasOpened(t *testing.T) {
 	for opened, want := range map[string][]string{olderUUID: {newerUUID, olderUUID}, newerUUID: {newerUUID}} {
-		s := ft.Status{
+		s := overview.Status{
 			Archives:   []ft.Archive{{Name: "far", Opened: ft.OpenedGuests{UUIDs: []string{opened}}}},
-			GuestCount: &ft.GuestCount{},
-			Guests:     []ft.GuestStatus{{Name: "db", UUID: newerUUID, State: ft.ServiceRunning}},
+			GuestCount: &overview.GuestCount{},
+			Guests:     []overview.GuestStatus{{Name: "db", UUID: newerUUID, State: overview.ServiceRunning}},
 		}
 		if got := withEarlierReadable(t.Context(), twoGuestsNamedDB{}, s, "far", []string{newerUUID}); !slices.Equal(got, want) {
 			t.Errorf("after an invitation for %s: got %v, want %v", opened, got, want)

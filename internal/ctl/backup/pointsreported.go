@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -79,9 +80,9 @@ func (a *Ftctl) reportedPoints(ctx context.Context, args []string) error {
 
 // formerGuestLabel returns the name of a guest that is no longer backed up. It adds the UUID if the name alone is ambiguous.
 // formerGuests maps the UUIDs of such guests to their names.
-func formerGuestLabel(s ft.Status, formerGuests map[string]string, uuid string) string {
+func formerGuestLabel(s overview.Status, formerGuests map[string]string, uuid string) string {
 	name := formerGuests[uuid]
-	hasSuccessor := slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == name && g.UUID != uuid })
+	hasSuccessor := slices.ContainsFunc(s.Guests, func(g overview.GuestStatus) bool { return g.Name == name && g.UUID != uuid })
 	if hasSuccessor || len(earlierUUIDs(s, formerGuests, name)) > 1 {
 		return fmt.Sprintf("an earlier %s (%s)", name, uuid)
 	}
@@ -90,7 +91,7 @@ func formerGuestLabel(s ft.Status, formerGuests map[string]string, uuid string) 
 
 // pointsOfGuest implements "ftctl points GUEST" in the cluster. For an archive that does not respond, it shows the totals from
 // the cluster's status.
-func (a *Ftctl) pointsOfGuest(ctx context.Context, cl Cluster, s ft.Status, name string) error {
+func (a *Ftctl) pointsOfGuest(ctx context.Context, cl Cluster, s overview.Status, name string) error {
 	current, err := guestOrZero(s, name)
 	if err != nil {
 		return err
@@ -112,7 +113,7 @@ func (a *Ftctl) pointsOfGuest(ctx context.Context, cl Cluster, s ft.Status, name
 
 // addPointsAt adds one archive's restore points for a name to answer, including those of earlier guests with that name. current
 // is the cluster's guest with that name, or the zero value if there is none.
-func addPointsAt(ctx context.Context, cl Cluster, s ft.Status, answer *ui.PointsAnswer, archive, name string, current ft.GuestStatus) error {
+func addPointsAt(ctx context.Context, cl Cluster, s overview.Status, answer *ui.PointsAnswer, archive, name string, current overview.GuestStatus) error {
 	g := ui.GuestPoints{Guest: current.Name, UUID: current.UUID, Archived: ft.Archived{Archive: archive}}
 	reportIndex := slices.IndexFunc(current.Archived, func(archived ft.Archived) bool { return archived.Archive == archive })
 	if reportIndex >= 0 {
@@ -135,7 +136,7 @@ func addPointsAt(ctx context.Context, cl Cluster, s ft.Status, answer *ui.Points
 	return err
 }
 
-func showPointsOfGuest(p *ui.Page, s ft.Status, answer ui.PointsAnswer) {
+func showPointsOfGuest(p *ui.Page, s overview.Status, answer ui.PointsAnswer) {
 	if len(answer.Guests) > 0 || len(answer.Earlier) == 0 {
 		p.GuestsWithPoints(answer.Guests)
 	}
@@ -154,20 +155,20 @@ func showPointsOfGuest(p *ui.Page, s ft.Status, answer ui.PointsAnswer) {
 
 // guestOrZero returns the cluster's guest with the given name, or the zero value if there is none. An ambiguous name is an
 // error.
-func guestOrZero(s ft.Status, name string) (ft.GuestStatus, error) {
+func guestOrZero(s overview.Status, name string) (overview.GuestStatus, error) {
 	switch p, err := operation.Lookup(s, name); {
 	case p != nil:
 		return operation.GuestOf(s, p.Name), nil
 	case err != nil && ft.CauseOf(err) != ft.CauseNoPair:
-		return ft.GuestStatus{}, err
+		return overview.GuestStatus{}, err
 	}
 	switch found := summary.Find(&s, name); len(found) {
 	case 0:
-		return ft.GuestStatus{}, nil
+		return overview.GuestStatus{}, nil
 	case 1:
 		return *found[0], nil
 	}
-	return ft.GuestStatus{}, exit.New(exit.Usage, fmt.Sprintf("%q is the name of several guests", name), "name one by its UUID")
+	return overview.GuestStatus{}, exit.New(exit.Usage, fmt.Sprintf("%q is the name of several guests", name), "name one by its UUID")
 }
 
 // findArchived returns an archive's record of the guest with the given UUID. If uuid is empty, it looks the guest up by name,

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	restoring "ftagent/internal/operation/restore"
@@ -51,7 +52,7 @@ func (r *clusterRestore) planRehearsal(ctx context.Context, guests []restoring.R
 }
 
 // rehearsalIn returns the guests of the cluster's rehearsal, including those whose restore is unfinished.
-func rehearsalIn(s ft.Status) (all []ft.RestoreProgress) {
+func rehearsalIn(s overview.Status) (all []ft.RestoreProgress) {
 	for _, g := range s.Rehearsal {
 		if operation.OpenRestore(s, g.UUID).Host != g.Host {
 			all = append(all, ft.RestoreProgress{Guest: g.Name, UUID: g.UUID, Host: g.Host})

@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
@@ -48,7 +49,7 @@ func (r *clusterRestore) chooseRestores(ctx context.Context, args []string) ([]r
 
 // chooseArchive sets r.archive to the archive to restore from. That is the one named with --archive, or else the only archive
 // that has access to the guest. inCluster is the guest's status. If it is the zero value, every archive is a candidate.
-func (r *clusterRestore) chooseArchive(inCluster ft.GuestStatus) error {
+func (r *clusterRestore) chooseArchive(inCluster overview.GuestStatus) error {
 	var names []string
 	for _, archive := range r.initialStatus.Archives {
 		if archive.Name == r.archive {
@@ -112,7 +113,7 @@ func inStartOrder(guests []restoring.Restoration) (all []restoring.Restoration) 
 
 // isIncludedInAll reports whether --all includes an archived guest. inCluster is that guest's status, or the zero value if the
 // cluster does not have it. For an excluded guest, it prints a warning or records the guest in r.skipped.
-func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster ft.GuestStatus) bool {
+func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster overview.GuestStatus) bool {
 	name := text.Line(archived.Name)
 	returnsFromArchive := r.fromRecoveryInstance && slices.ContainsFunc(archived.RecoveryInstances, func(t ft.RecoveryInstance) bool { return t.Connected })
 	whyGone := r.whyGone(archived.Deleted, archived.Retired)
@@ -123,7 +124,7 @@ func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster 
 		return true
 	case previous.New && r.repeatsRestore(previous, archived):
 		return true
-	case returnsFromArchive && (inCluster.State == ft.ServiceRunning || inCluster.State == ft.ServicePaused):
+	case returnsFromArchive && (inCluster.State == overview.ServiceRunning || inCluster.State == overview.ServicePaused):
 		// A report from the archive alone must never cause a running guest to be stopped.
 		r.Warn("%s is skipped, because it is running in the cluster; to replace it: ftctl restore %s --home", inCluster.Name, text.Shell(inCluster.Name))
 	case returnsFromArchive:
@@ -143,7 +144,7 @@ func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster 
 
 // planRestore builds the restore request for one archived guest: its name, UUID, host and source. inCluster is that guest's
 // status, or the zero value if the cluster does not have it.
-func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster ft.GuestStatus) (g restoring.Restoration, err error) {
+func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster overview.GuestStatus) (g restoring.Restoration, err error) {
 	g.Archived, g.Points = archived, archived.Points
 	g.Copy = r.makesCopies()
 	g.Request = wire.RestoreRequest{
@@ -194,7 +195,7 @@ func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster ft.G
 // deletedOriginal returns the cluster's record of the guest with this UUID and name, if that guest was deleted or is missing
 // from its host. Otherwise it returns nil. A guest that the status still lists (inCluster) counts as deleted only if the list
 // of guests is complete, because it may be running on a host that has not reported.
-func (r *clusterRestore) deletedOriginal(uuid, name string, inCluster ft.GuestStatus) *ft.DeletedGuest {
+func (r *clusterRestore) deletedOriginal(uuid, name string, inCluster overview.GuestStatus) *ft.DeletedGuest {
 	missing := r.MissingNamed(&r.initialStatus, uuid)
 	if missing == nil || missing.Name != name {
 		return nil
@@ -228,7 +229,7 @@ func (r *clusterRestore) repeatsRestore(previous ft.RestoreProgress, archived wi
 	if point, found := restore.At(restore.HistoryFrom(archived).Points, r.atTime); found && number == 0 {
 		number = point.Number
 	}
-	mayHaveNewWrites := previous.New || inCluster.State == ft.ServiceRunning
+	mayHaveNewWrites := previous.New || inCluster.State == overview.ServiceRunning
 	return number == previous.Source.Point && (mayHaveNewWrites || !isDone)
 }
 

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -24,12 +25,12 @@ import (
 type clusterRestore struct {
 	*restoreRun
 	cl            Cluster
-	run           *operation.Run // run is the run in which the goal is previewed.
-	initialStatus ft.Status      // initialStatus is the cluster's status when the command started.
-	unattended    bool           // unattended is true if --yes was given.
-	named         ft.GuestStatus // named is the first guest in the command line. It is zero if the cluster has none, and with --all.
-	members       []string       // members has the sorted UUIDs of the guests if they are restored together. It is nil otherwise.
-	typedTime     string         // typedTime is the time in --at of the first command for a joint restore. It is empty for a number.
+	run           *operation.Run       // run is the run in which the goal is previewed.
+	initialStatus overview.Status      // initialStatus is the cluster's status when the command started.
+	unattended    bool                 // unattended is true if --yes was given.
+	named         overview.GuestStatus // named is the first guest in the command line. It is zero if the cluster has none, and with --all.
+	members       []string             // members has the sorted UUIDs of the guests if they are restored together. It is nil otherwise.
+	typedTime     string               // typedTime is the time in --at of the first command for a joint restore. It is empty for a number.
 	answer        restoreAnswer
 	archived      []wire.ArchivedGuest // With --all, archived holds every guest of the archive.
 	skipped       skippedGuests

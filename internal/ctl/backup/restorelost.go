@@ -6,6 +6,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -20,8 +21,8 @@ type skippedGuests struct {
 }
 
 // add records a guest that is not restored because the cluster still has it.
-func (l *skippedGuests) add(guest ft.GuestStatus) {
-	if guest.State == ft.ServiceDown || guest.State == ft.ServiceUnknown {
+func (l *skippedGuests) add(guest overview.GuestStatus) {
+	if guest.State == overview.ServiceDown || guest.State == overview.ServiceUnknown {
 		l.down = append(l.down, guest.Name)
 		return
 	}

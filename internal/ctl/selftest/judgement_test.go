@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -85,31 +86,33 @@ func TestAGuestThatHasSufferedIsNotAccepted(t *testing.T) {
 }
 
 func TestAPowerCutMustHarmNobody(t *testing.T) {
-	on := func(h ft.HostID) ft.InstanceStatus { return ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
+	on := func(h ft.HostID) overview.InstanceStatus {
+		return overview.InstanceStatus{Instance: ft.Instance{Host: h}}
+	}
 	for _, c := range []struct {
 		name    string
-		guest   ft.GuestStatus
+		guest   overview.GuestStatus
 		dead    ft.HostID
 		refused bool
 	}{
-		{name: "a guest elsewhere", guest: ft.GuestStatus{Host: "a", Replica: "b"}},
-		{name: "an ordinary guest that is off", guest: ft.GuestStatus{Host: "c", State: ft.ServiceOff}},
-		{name: "a paused guest", guest: ft.GuestStatus{Host: "c", State: ft.ServicePaused}, refused: true},
-		{name: "a replica", guest: ft.GuestStatus{Host: "a", Replica: "c"}, refused: true},
-		{name: "a second replica", guest: ft.GuestStatus{Host: "a", Replica: "b", Pair: "db"}, refused: true},
-		{name: "a copy of a guest that is off", guest: ft.GuestStatus{Host: "a", Pair: "web", State: ft.ServiceOff, Copies: []ft.HostID{"a", "c"}}, refused: true},
+		{name: "a guest elsewhere", guest: overview.GuestStatus{Host: "a", Replica: "b"}},
+		{name: "an ordinary guest that is off", guest: overview.GuestStatus{Host: "c", State: overview.ServiceOff}},
+		{name: "a paused guest", guest: overview.GuestStatus{Host: "c", State: overview.ServicePaused}, refused: true},
+		{name: "a replica", guest: overview.GuestStatus{Host: "a", Replica: "c"}, refused: true},
+		{name: "a second replica", guest: overview.GuestStatus{Host: "a", Replica: "b", Pair: "db"}, refused: true},
+		{name: "a copy of a guest that is off", guest: overview.GuestStatus{Host: "a", Pair: "web", State: overview.ServiceOff, Copies: []ft.HostID{"a", "c"}}, refused: true},
 		{name: "another voter is dead", dead: "b", refused: true},
 	} {
-		s := ft.Status{
-			Guests: []ft.GuestStatus{c.guest}, Failover: &ft.FailoverTerms{Voters: []ft.HostID{"a", "b", "c"}},
-			Pairs: []ft.PairStatus{{Name: "db", Secondaries: []ft.InstanceStatus{on("b"), on("c")}}},
+		s := overview.Status{
+			Guests: []overview.GuestStatus{c.guest}, Failover: &overview.FailoverTerms{Voters: []ft.HostID{"a", "b", "c"}},
+			Pairs: []overview.PairStatus{{Name: "db", Secondaries: []overview.InstanceStatus{on("b"), on("c")}}},
 		}
 		for _, name := range s.Failover.Voters {
 			h := ft.Host{Name: name, State: ft.StateAlive}
 			if name == c.dead {
 				h.State = ft.StateDead
 			}
-			s.Hosts = append(s.Hosts, ft.HostStatus{Host: h})
+			s.Hosts = append(s.Hosts, overview.HostStatus{Host: h})
 		}
 		if err := checkHarmlessIn(s, "c"); exit.Is(err, exit.Refused) != c.refused {
 			t.Errorf("%s: got %v, want a refusal: %v", c.name, err, c.refused)

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -59,7 +60,7 @@ func (t *Test) plan(ctx context.Context) error {
 }
 
 // checkClusterReady returns an error if the cluster would delay the test's requests, or has more important work to do.
-func checkClusterReady(s ft.Status) error {
+func checkClusterReady(s overview.Status) error {
 	switch {
 	case !s.Settled:
 		return exit.New(exit.Unavailable, "not every host has reported to the leader: "+s.Unsettled, "try again in a moment")
@@ -74,7 +75,7 @@ func checkClusterReady(s ft.Status) error {
 
 // checkNoPlan returns an error if the test would interfere with a plan for other guests. The test's moves would join a running
 // plan, and would replace the record of one that has ended.
-func (t *Test) checkNoPlan(ctx context.Context, s ft.Status) error {
+func (t *Test) checkNoPlan(ctx context.Context, s overview.Status) error {
 	if s.Run == nil || s.Run.Outcome == ft.RunDone {
 		return nil
 	}
@@ -106,7 +107,7 @@ func (t *Test) selectHosts(s ft.Snapshot) (selected []ft.HostID, err error) {
 
 // queryHosts updates t.hostReports from every live host except witnesses. It includes hosts that are not selected, because they
 // may hold the remains of an earlier test. It returns the error of each query by host.
-func (t *Test) queryHosts(ctx context.Context, s ft.Status) map[ft.HostID]error {
+func (t *Test) queryHosts(ctx context.Context, s overview.Status) map[ft.HostID]error {
 	t.hostReports = map[ft.HostID]wire.SelftestHost{}
 	queryErrs := map[ft.HostID]error{}
 	var mu sync.Mutex
@@ -133,7 +134,7 @@ func (t *Test) queryHosts(ctx context.Context, s ft.Status) map[ft.HostID]error 
 
 // admit adds a selected host to the result, and reports whether the host can take part. queryErr is the host's error from
 // queryHosts.
-func (t *Test) admit(h ft.HostStatus, queryErr error) bool {
+func (t *Test) admit(h overview.HostStatus, queryErr error) bool {
 	listed := Host{Name: h.Name}
 	if offer, ok := t.hostReports[h.Name]; ok {
 		listed.Hardware = &offer.Hardware
@@ -155,7 +156,7 @@ func (t *Test) admit(h ft.HostStatus, queryErr error) bool {
 
 // whyNoGuests returns "witness", "cordoned" or "draining" for a host that deliberately accepts no guests, and an empty string
 // for any other host.
-func whyNoGuests(h ft.HostStatus) string {
+func whyNoGuests(h overview.HostStatus) string {
 	switch {
 	case h.IsWitness():
 		return "witness"
@@ -168,7 +169,7 @@ func whyNoGuests(h ft.HostStatus) string {
 }
 
 // checkHost returns an error if a host cannot run the test guest or its replica.
-func (t *Test) checkHost(h ft.HostStatus, queryErr error) error {
+func (t *Test) checkHost(h overview.HostStatus, queryErr error) error {
 	switch {
 	case whyNoGuests(h) != "":
 		return &finding{code: ft.RefusedDestination, cause: fmt.Sprintf("%s does not accept guests (%s)", h.Name, whyNoGuests(h)), remedy: "choose another host; see ftctl hosts"}

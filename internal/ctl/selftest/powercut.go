@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
@@ -74,13 +75,13 @@ func (t *Test) checkHarmless(ctx context.Context) error {
 
 // checkHarmlessIn returns an error if cutting the host's power would affect guests or replicas, or would leave the voters
 // without a majority.
-func checkHarmlessIn(s ft.Status, host ft.HostID) error {
+func checkHarmlessIn(s overview.Status, host ft.HostID) error {
 	if victims := guestsThatNeed(s, host); len(victims) > 0 {
 		what := fmt.Sprintf("a power cut of %s would affect the guests or replicas of %s", host, phrase.SomeOf(victims))
 		// The drain moves the guests away. Aborting it afterwards lets the host accept the test guest.
 		return exit.New(exit.Refused, what, fmt.Sprintf("move them away with ftctl drain %s --primaries, and then run ftctl drain --abort %[1]s", host))
 	}
-	failoverSettings := cmp.Or(s.Failover, &ft.FailoverTerms{})
+	failoverSettings := cmp.Or(s.Failover, &overview.FailoverTerms{})
 	remaining := 0
 	for _, h := range s.Hosts {
 		if h.Name != host && h.State == ft.StateAlive && slices.Contains(failoverSettings.Voters, h.Name) {
@@ -95,11 +96,11 @@ func checkHarmlessIn(s ft.Status, host ft.HostID) error {
 
 // guestsThatNeed returns the names of the guests that run or have a copy on the host. It omits only guests that are both shut
 // off and unprotected.
-func guestsThatNeed(s ft.Status, host ft.HostID) (names []string) {
+func guestsThatNeed(s overview.Status, host ft.HostID) (names []string) {
 	pairs := s.PairsByName()
 	for _, g := range s.Guests {
 		// The guest is shut off, and is not protected.
-		if g.State == ft.ServiceOff && g.Pair == "" {
+		if g.State == overview.ServiceOff && g.Pair == "" {
 			continue
 		}
 		// Collect the guest's own host, the host of its replica, the hosts that have its current data while it is shut off
@@ -194,17 +195,17 @@ func (r *round) isCut(ctx context.Context) (bool, error) {
 // gives it.
 func (r *round) awaitTakeover(ctx context.Context) error {
 	return await(ctx, stepTimeout, func() error {
-		return r.awaitStatus(ctx, func(g ft.GuestStatus, _ *ft.PairStatus) error {
+		return r.awaitStatus(ctx, func(g overview.GuestStatus, _ *overview.PairStatus) error {
 			if g.Host == r.standbyHost {
 				return nil
 			}
 			// In these states, the leader waits for an operator to run ftctl failover, in the last one with --force.
-			needsOperator := slices.Contains([]ft.Recovery{ft.RecoveryConfirm, ft.RecoveryCheck, ft.RecoveryForce}, g.Recovery)
+			needsOperator := slices.Contains([]overview.Recovery{overview.RecoveryConfirm, overview.RecoveryCheck, overview.RecoveryForce}, g.Recovery)
 			if !needsOperator {
 				return notYet{fmt.Errorf("the test guest was not failed over; %s", cmp.Or(g.Detail, g.Reason))}
 			}
 			r.o.Say("A real guest would now stay down until you run ftctl failover. The test does this for its own guest.")
-			return r.orderFailover(ctx, g.Recovery == ft.RecoveryForce)
+			return r.orderFailover(ctx, g.Recovery == overview.RecoveryForce)
 		})
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/power"
@@ -22,7 +23,7 @@ const leaderRetryTimeout = 15 * time.Second
 
 // awaitStatus polls the status until check returns nil or a permanent error. check receives the test guest and its pair, which
 // may be nil.
-func (r *round) awaitStatus(ctx context.Context, check func(ft.GuestStatus, *ft.PairStatus) error) error {
+func (r *round) awaitStatus(ctx context.Context, check func(overview.GuestStatus, *overview.PairStatus) error) error {
 	return await(ctx, responseTimeout, func() error {
 		s, err := r.cluster.Status(ctx)
 		if err != nil {
@@ -39,7 +40,7 @@ func (r *round) awaitStatus(ctx context.Context, check func(ft.GuestStatus, *ft.
 
 // beginProtection makes the test guest the primary of a pair. This is the first of the two requests of ftctl protect.
 func (r *round) beginProtection(ctx context.Context) error {
-	if err := r.awaitStatus(ctx, func(ft.GuestStatus, *ft.PairStatus) error { return nil }); err != nil {
+	if err := r.awaitStatus(ctx, func(overview.GuestStatus, *overview.PairStatus) error { return nil }); err != nil {
 		return err
 	}
 	request := wire.ProtectRequest{Guest: r.name, Kind: ft.MechanismMirror, Host: r.primaryHost, To: r.standbyHost, By: r.o.By}
@@ -95,8 +96,8 @@ func (r *round) awaitRequest(ctx context.Context) error {
 }
 
 // awaitProtected waits until the status shows the guest as protected, with the guest and its replica on the expected hosts.
-func (r *round) awaitProtected(ctx context.Context) (pair ft.PairStatus, err error) {
-	err = r.awaitStatus(ctx, func(g ft.GuestStatus, p *ft.PairStatus) error {
+func (r *round) awaitProtected(ctx context.Context) (pair overview.PairStatus, err error) {
+	err = r.awaitStatus(ctx, func(g overview.GuestStatus, p *overview.PairStatus) error {
 		switch {
 		case p == nil || !g.IsReplicated():
 			return notYet{fmt.Errorf("the test guest is not protected; %s", cmp.Or(g.Reason, string(g.Protection)))}
@@ -113,7 +114,7 @@ func (r *round) awaitProtected(ctx context.Context) (pair ft.PairStatus, err err
 // awaitLoss waits until the leader has noticed that the replica is lost. generation is the number of that replica. A replica
 // that replaces it has a higher one.
 func (r *round) awaitLoss(ctx context.Context, generation int) error {
-	return r.awaitStatus(ctx, func(_ ft.GuestStatus, p *ft.PairStatus) error {
+	return r.awaitStatus(ctx, func(_ overview.GuestStatus, p *overview.PairStatus) error {
 		if p == nil || p.Protection == nil {
 			return errors.New("the test guest was unprotected by another command")
 		}

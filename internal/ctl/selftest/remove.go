@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -130,8 +131,8 @@ func (t *Test) checkUnreported(ctx context.Context, uuid string) error {
 	if err := t.cluster.ForgetSelftests(ctx); err != nil {
 		return err
 	}
-	listed := slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.UUID == uuid })
-	hasStaleCopy := slices.ContainsFunc(s.StaleCopies, func(c ft.StaleCopy) bool { return c.UUID == uuid })
+	listed := slices.ContainsFunc(s.Guests, func(g overview.GuestStatus) bool { return g.UUID == uuid })
+	hasStaleCopy := slices.ContainsFunc(s.StaleCopies, func(c overview.StaleCopy) bool { return c.UUID == uuid })
 	if listed || hasStaleCopy {
 		return notYet{errors.New("the leader still lists the guest")}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -18,7 +19,7 @@ type Hosts interface {
 	ChangeSelftest(ctx context.Context, o wire.SelftestOrder) error
 	CommandSelftest(ctx context.Context, o wire.SelftestOrder) error
 	ReadSelftest(ctx context.Context, host ft.HostID, uuid string) (wire.SelftestReading, error)
-	SelftestStatus(ctx context.Context) (ft.Status, error)
+	SelftestStatus(ctx context.Context) (overview.Status, error)
 	ForgetSelftests(ctx context.Context) error
 }
 
@@ -62,7 +63,9 @@ const reason = "selftest"
 // package operation can then find them.
 type withTestGuests struct{ Cluster }
 
-func (c withTestGuests) Status(ctx context.Context) (ft.Status, error) { return c.SelftestStatus(ctx) }
+func (c withTestGuests) Status(ctx context.Context) (overview.Status, error) {
+	return c.SelftestStatus(ctx)
+}
 
 // New queries the hosts, and plans the rounds. It changes nothing. An error means that no test can run now.
 func New(ctx context.Context, o Options) (*Test, error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/disk"
@@ -68,7 +69,7 @@ func (r *round) switchOver(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	goal, err := move.SwitchToReplicas(ft.Status{}, []ft.PairStatus{pair})
+	goal, err := move.SwitchToReplicas(overview.Status{}, []overview.PairStatus{pair})
 	if err != nil {
 		return "", err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -75,7 +76,7 @@ func maskHost(text, host string) string {
 }
 
 // mergedAlarms returns the alarms of a status, sorted by code, host and pair. Alarms that are identical on many hosts are merged.
-func mergedAlarms(s ft.Status) []mergedMessage[ft.Alarm] {
+func mergedAlarms(s overview.Status) []mergedMessage[ft.Alarm] {
 	all := slices.Clone(s.Alarms)
 	slices.SortStableFunc(all, func(a, b ft.Alarm) int {
 		return cmp.Or(cmp.Compare(a.Code, b.Code), text.CompareNatural(a.Host, b.Host), text.CompareNatural(a.Pair, b.Pair))

@@ -3,7 +3,7 @@ package ui
 import (
 	"fmt"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation/forecast"
@@ -15,7 +15,7 @@ import (
 const shortageNamesMax = 20
 
 // headroom prints how much more the cluster can hold and still survive any one failure.
-func (p *Page) headroom(s *ft.Status) {
+func (p *Page) headroom(s *overview.Status) {
 	if text := summary.Headroom(s); text != "" {
 		p.Parf(10, "%s  %s", p.paint(styleHead, "CAPACITY"), text)
 	}
@@ -46,7 +46,7 @@ func (p *Page) Shortages(all []forecast.Shortage, ifStuck string) {
 }
 
 // usedMemory returns the USED cell of a host.
-func usedMemory(_ *Page, h *ft.HostStatus) string {
+func usedMemory(_ *Page, h *overview.HostStatus) string {
 	if h.Usage == nil {
 		return "-"
 	}
@@ -54,7 +54,7 @@ func usedMemory(_ *Page, h *ft.HostStatus) string {
 }
 
 // reservedMemory returns the RESERVED cell of a host.
-func reservedMemory(_ *Page, h *ft.HostStatus) string {
+func reservedMemory(_ *Page, h *overview.HostStatus) string {
 	if h.Usage == nil {
 		return "-"
 	}
@@ -70,9 +70,9 @@ func formatMemoryAmount(mib, capacity int64) string {
 }
 
 // usageOf returns the usage of a host for sorting. It is the zero value if the status has none.
-func usageOf(h *ft.HostStatus) ft.HostUsage {
+func usageOf(h *overview.HostStatus) overview.HostUsage {
 	if h.Usage == nil {
-		return ft.HostUsage{}
+		return overview.HostUsage{}
 	}
 	return *h.Usage
 }

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -31,7 +32,7 @@ type cause struct {
 
 // causeOf splits the problem of a pair into its cause and its location. host is set only if the reason names a host of the
 // pair. domain is that host's fault domain, or the fault domain that the pair's instances share.
-func causeOf(pair ft.PairStatus) (c cause, host, domain string) {
+func causeOf(pair overview.PairStatus) (c cause, host, domain string) {
 	c = cause{pair.Status, pair.Reason}
 	switch {
 	// The pair is currently not protected, although its placement has no problem.
@@ -43,7 +44,7 @@ func causeOf(pair ft.PairStatus) (c cause, host, domain string) {
 	case pair.Short != nil:
 		c.reason = pair.Short.Common
 	}
-	for _, h := range []*ft.InstanceStatus{pair.FirstSecondary(), pair.Primary} {
+	for _, h := range []*overview.InstanceStatus{pair.FirstSecondary(), pair.Primary} {
 		// The reason mentions this host.
 		if h != nil && maskHost(pair.Reason, string(h.Host)) != pair.Reason {
 			host, domain = string(h.Host), string(h.FaultDomain)
@@ -53,7 +54,7 @@ func causeOf(pair ft.PairStatus) (c cause, host, domain string) {
 }
 
 // causeTable prints a table that counts the problem pairs by cause and location, the most frequent cause first.
-func (p *Page) causeTable(bad []ft.PairStatus) {
+func (p *Page) causeTable(bad []overview.PairStatus) {
 	count := map[cause]int{}
 	hosts := map[cause]map[string]int{}
 	domains := map[cause]map[string]int{}
@@ -106,7 +107,7 @@ func worstPlaces(hosts, domains map[string]int) string {
 
 // mostUrgent lists at most problemPairsMax problem pairs, choosing the most urgent ones, and prints the command that lists the
 // rest.
-func (p *Page) mostUrgent(bad []ft.PairStatus) {
+func (p *Page) mostUrgent(bad []overview.PairStatus) {
 	if len(bad) <= problemPairsMax {
 		p.Pairs(bad)
 		return
@@ -116,7 +117,7 @@ func (p *Page) mostUrgent(bad []ft.PairStatus) {
 		statuses[pair.Status.String()] = true
 	}
 	sorted := slices.Clone(bad)
-	slices.SortStableFunc(sorted, func(a, b ft.PairStatus) int { return cmp.Compare(Urgency(a), Urgency(b)) })
+	slices.SortStableFunc(sorted, func(a, b overview.PairStatus) int { return cmp.Compare(Urgency(a), Urgency(b)) })
 	p.Pairs(sorted[:problemPairsMax])
 	var only []string
 	for _, s := range PairStatuses() {
@@ -128,16 +129,16 @@ func (p *Page) mostUrgent(bad []ft.PairStatus) {
 }
 
 // Urgency returns a sort key for how urgently a pair needs attention. 0 is the most urgent, and 6 needs no attention.
-func Urgency(pair ft.PairStatus) int {
+func Urgency(pair overview.PairStatus) int {
 	switch {
 	// The guest was deliberately paused or shut off.
 	case pair.Stopped.Rests():
 		return 6
-	case pair.Lost == ft.LostBoth, pair.Stopped == ft.ServiceDown:
+	case pair.Lost == overview.LostBoth, pair.Stopped == overview.ServiceDown:
 		return 0
 	case pair.Status == ft.PairConflict:
 		return 1
-	case pair.Lost != ft.LostNothing:
+	case pair.Lost != overview.LostNothing:
 		return 2
 	case pair.Status == ft.PairUnprotected:
 		return 3

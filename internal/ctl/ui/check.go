@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -13,13 +14,13 @@ const problemLinesMax = 20
 
 // ProblemLines returns the lines that follow the verdict of ftctl check. Incidents keep
 // each command at the end of a line, and alarms that are alike on many hosts are merged.
-func ProblemLines(s *ft.Status, now time.Time) (lines []string) {
+func ProblemLines(s *overview.Status, now time.Time) (lines []string) {
 	problems, incidents := summary.Problems(s, now), summary.Incidents(s)
 	incidentByKey := map[string]summary.Incident{}
 	for _, incident := range incidents {
 		incidentByKey[incident.Key()] = incident
 	}
-	alarms := mergedAlarms(ft.Status{Alarms: summary.OtherAlarms(s, incidents)})
+	alarms := mergedAlarms(overview.Status{Alarms: summary.OtherAlarms(s, incidents)})
 	for _, severity := range []ft.Severity{ft.SeverityCritical, ft.SeverityWarning} {
 		for _, c := range problems {
 			incident, isIncident := incidentByKey[c.Key]

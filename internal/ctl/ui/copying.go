@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -73,7 +74,7 @@ func (s moveProgress) copyLine() string {
 
 // ReplicaMoves prints the plan for a drain that affects only mirrored guests. It is a shorter form of Proposal, which it uses
 // with -o wide.
-func (p *Page) ReplicaMoves(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
+func (p *Page) ReplicaMoves(plan ft.Plan, hosts []overview.HostStatus, pause *ft.Pause) {
 	if p.wide {
 		p.Proposal(plan, hosts, pause)
 		return

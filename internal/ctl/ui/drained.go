@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation/drain"
@@ -21,24 +22,24 @@ import (
 // drainStatus describes what remains on drained hosts and whether they can be powered off. All commands use it, so that they
 // give the same answer.
 type drainStatus struct {
-	pairs       []ft.PairStatus   // all pairs, sorted by name
-	members     []ft.PairStatus   // running group members that belong to no pair, each represented as a secondary
-	stayReasons map[string]string // why a pair's secondary is still on a drained host, by pair name
-	status      *ft.Status
+	pairs       []overview.PairStatus // all pairs, sorted by name
+	members     []overview.PairStatus // running group members that belong to no pair, each represented as a secondary
+	stayReasons map[string]string     // why a pair's secondary is still on a drained host, by pair name
+	status      *overview.Status
 }
 
 // SetDrains supplies the cluster status that is needed to describe drained hosts. stayReasons says, by pair name, why a
 // secondary has not left its host.
-func (p *Page) SetDrains(s *ft.Status, stayReasons map[string]string) {
+func (p *Page) SetDrains(s *overview.Status, stayReasons map[string]string) {
 	p.drained = drainStatus{pairs: SortedPairs(s.Pairs), members: drain.UnpairedMembers(s.Groups), stayReasons: stayReasons, status: s}
 }
 
 // describeDrain describes what remains on the hosts that a drain applies to. It returns an empty string if the status is nil.
-func (d drainStatus) describeDrain(control ft.Control, status *ft.Status) string {
+func (d drainStatus) describeDrain(control ft.Control, status *overview.Status) string {
 	if status == nil {
 		return ""
 	}
-	var hosts []ft.HostStatus
+	var hosts []overview.HostStatus
 	for _, h := range status.Hosts {
 		if (ft.Controls{Drains: []ft.Control{control}}).Draining(h.Name, h.Labels) {
 			hosts = append(hosts, h)
@@ -49,7 +50,7 @@ func (d drainStatus) describeDrain(control ft.Control, status *ft.Status) string
 
 // describeHosts says what still runs on drained hosts and what to do about it, or that the hosts can be powered off. target is
 // the argument for a suggested ftctl drain command.
-func (d drainStatus) describeHosts(hosts []ft.HostStatus, target string) string {
+func (d drainStatus) describeHosts(hosts []overview.HostStatus, target string) string {
 	isDrained := map[ft.HostID]bool{}
 	unprotected := 0
 	allCounted := true
@@ -69,8 +70,8 @@ func (d drainStatus) describeHosts(hosts []ft.HostStatus, target string) string 
 	}
 	members, n := d.describeRemaining(d.members, isDrained, "member of a group", "members of groups")
 	unprotected -= n
-	mirrored := func(p ft.PairStatus) bool { return p.Mechanism.Has(ft.DiskReplica) }
-	replicas, _ := d.describeRemaining(slices.DeleteFunc(slices.Clone(d.pairs), func(p ft.PairStatus) bool { return !mirrored(p) || p.Stopped == ft.ServiceOff }), isDrained, "replica", "replicas")
+	mirrored := func(p overview.PairStatus) bool { return p.Mechanism.Has(ft.DiskReplica) }
+	replicas, _ := d.describeRemaining(slices.DeleteFunc(slices.Clone(d.pairs), func(p overview.PairStatus) bool { return !mirrored(p) || p.Stopped == overview.ServiceOff }), isDrained, "replica", "replicas")
 	secondaries, _ := d.describeRemaining(slices.DeleteFunc(slices.Clone(d.pairs), mirrored), isDrained, "secondary", "secondaries")
 	parts := slices.DeleteFunc([]string{replicas, secondaries, members, d.describeRunning(isDrained, unprotected, target)}, func(s string) bool { return s == "" })
 	parts = append(parts, drain.StoppedThere(summary.StoppedOn(d.status, names))...)
@@ -97,18 +98,18 @@ const reasonsMax = 2
 
 // describeRemaining describes the secondaries or group members that are still on drained hosts, with the reasons, and returns their
 // number. one and many are the singular and plural nouns for them.
-func (d drainStatus) describeRemaining(all []ft.PairStatus, isDrained map[ft.HostID]bool, one, many string) (string, int) {
-	var here []ft.PairStatus
+func (d drainStatus) describeRemaining(all []overview.PairStatus, isDrained map[ft.HostID]bool, one, many string) (string, int) {
+	var here []overview.PairStatus
 	for _, p := range all {
-		if slices.ContainsFunc(p.Secondaries, func(h ft.InstanceStatus) bool { return isDrained[h.Host] }) {
+		if slices.ContainsFunc(p.Secondaries, func(h overview.InstanceStatus) bool { return isDrained[h.Host] }) {
 			here = append(here, p)
 		}
 	}
 	if len(here) == 0 {
 		return "", 0
 	}
-	why := func(p *ft.PairStatus) string { return cmp.Or(d.stayReasons[p.Name], drain.Details(p.Called())) }
-	reasons := byCause(here, func(p *ft.PairStatus) string { return p.Called() }, why)
+	why := func(p *overview.PairStatus) string { return cmp.Or(d.stayReasons[p.Name], drain.Details(p.Called())) }
+	reasons := byCause(here, func(p *overview.PairStatus) string { return p.Called() }, why)
 	text := phrase.CountOf(len(here), one, many) + " left; "
 	if len(reasons) == 1 {
 		return text + why(&here[0]), len(here)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/planner"
@@ -21,7 +22,7 @@ import (
 
 // Drill prints the predicted consequences of losing some fault domains. failover holds the leader's failover settings, and is
 // nil if they are unknown.
-func (p *Page) Drill(result *planner.DrillResult, failover *ft.FailoverTerms) {
+func (p *Page) Drill(result *planner.DrillResult, failover *overview.FailoverTerms) {
 	totals := &result.Summary
 	p.Parf(4, "DRILL %s: %s (%s)", strings.Join(result.Domains, " and "), phrase.CountOf(len(result.Hosts), "host fails", "hosts fail"), phrase.SomeHosts(phrase.InOrder(result.Hosts)))
 	if len(result.Unsure) > 0 {
@@ -204,7 +205,7 @@ func lossText(l planner.Loss) string {
 }
 
 // survivors prints how many running guests would survive the loss of any single fault domain in a survey.
-func (p *Page) survivors(survey *planner.Survey, s *ft.Status) {
+func (p *Page) survivors(survey *planner.Survey, s *overview.Status) {
 	lostPairs, lostGroups := map[string]bool{}, map[string]bool{} // These hold the pairs and groups that at least one of the drills takes down.
 	for i := range survey.Drills {
 		d := &survey.Drills[i]
@@ -221,10 +222,10 @@ func (p *Page) survivors(survey *planner.Survey, s *ft.Status) {
 	safe, others := 0, 0
 	for i := range s.Guests {
 		g := &s.Guests[i]
-		mayPromote := g.IfLost.Impact == ft.ImpactManual && isBareSnapshot(s)
+		mayPromote := g.IfLost.Impact == overview.ImpactManual && isBareSnapshot(s)
 		switch {
-		case g.State != ft.ServiceRunning:
-		case lostPairs[g.Pair], lostGroups[g.Group], g.Protection == ft.ProtectionLevelNone, summary.AtRisk(g) && !mayPromote:
+		case g.State != overview.ServiceRunning:
+		case lostPairs[g.Pair], lostGroups[g.Group], g.Protection == overview.ProtectionLevelNone, summary.AtRisk(g) && !mayPromote:
 			others++
 		default:
 			safe++
@@ -251,7 +252,7 @@ func (p *Page) nPlusOne(levels []string, isTolerated bool, explanation string, r
 }
 
 // Survey prints the consequences of losing each fault domain of a level.
-func (p *Page) Survey(survey *planner.Survey, s *ft.Status) {
+func (p *Page) Survey(survey *planner.Survey, s *overview.Status) {
 	if len(survey.Drills) == 0 {
 		p.Linef("no fault domains: no host has a label of level %v or wider", survey.Level)
 		return

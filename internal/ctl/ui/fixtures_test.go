@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -45,9 +46,9 @@ const (
 )
 
 // cluster returns a status with n pairs, the first of them not compliant, in this many racks.
-func cluster(n, racks int) ft.Status {
+func cluster(n, racks int) overview.Status {
 	leader := ft.HostID("host-a")
-	s := ft.Status{
+	s := overview.Status{
 		Version: 1, Leader: &leader, Term: 4, ViewAgeS: 1.2, Settled: true, Level: ft.LevelRack,
 		Summary: ft.Compliance{Pairs: n, Compliant: n - 1, NonCompliant: 1},
 	}
@@ -56,14 +57,14 @@ func cluster(n, racks int) ft.Status {
 		s.Matrix.Cells = append(s.Matrix.Cells, make([]int, racks))
 	}
 	for i := range n {
-		l := ft.PairStatus{
+		l := overview.PairStatus{
 			Name: fmt.Sprintf("vm-%d", i), Status: ft.PairCompliant,
-			Primary:     &ft.InstanceStatus{Instance: ft.Instance{Host: "host-a", Domain: "p"}, FaultDomain: "r00"},
-			Secondaries: []ft.InstanceStatus{{Instance: ft.Instance{Host: "host-b", Domain: "s"}, FaultDomain: "r01"}},
+			Primary:     &overview.InstanceStatus{Instance: ft.Instance{Host: "host-a", Domain: "p"}, FaultDomain: "r00"},
+			Secondaries: []overview.InstanceStatus{{Instance: ft.Instance{Host: "host-b", Domain: "s"}, FaultDomain: "r01"}},
 		}
 		if i == 0 {
 			l.Status, l.Reason, l.FirstSecondary().FaultDomain = ft.PairNonCompliant, "both instances in rack r00", "r00"
-			l.Short = &ft.ShortReason{Brief: "same rack", Common: "both instances in one rack", Shared: "r00"}
+			l.Short = &overview.ShortReason{Brief: "same rack", Common: "both instances in one rack", Shared: "r00"}
 		}
 		s.Pairs = append(s.Pairs, l)
 	}

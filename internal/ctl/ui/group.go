@@ -6,17 +6,18 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
 // Groups prints the table of all groups.
-func (p *Page) Groups(all []ft.GroupStatus) {
+func (p *Page) Groups(all []overview.GroupStatus) {
 	if len(all) == 0 {
 		p.Linef(`no groups: "ftctl group set" creates one`)
 		return
 	}
 	g := p.grid("GROUP", "KEEP", "MEMBERS", "STATUS", "WHY")
-	for _, l := range phrase.ByName(all, func(group *ft.GroupStatus) string { return group.Name }) {
+	for _, l := range phrase.ByName(all, func(group *overview.GroupStatus) string { return group.Name }) {
 		var members []string
 		for _, m := range l.Members {
 			members = append(members, m.Domain)
@@ -27,7 +28,7 @@ func (p *Page) Groups(all []ft.GroupStatus) {
 }
 
 // Group prints a group with its members, and how many members would remain after the loss of each fault domain.
-func (p *Page) Group(group *ft.GroupStatus) {
+func (p *Page) Group(group *overview.GroupStatus) {
 	by := ""
 	if len(group.SeparateBy) > 0 {
 		by = "   SEPARATE BY " + strings.Join(group.SeparateBy, "+")
@@ -38,7 +39,7 @@ func (p *Page) Group(group *ft.GroupStatus) {
 	}
 	p.Linef("")
 	g := p.grid("MEMBER", "HOST", "FAULT DOMAIN", "NOTE")
-	for _, m := range phrase.ByName(group.Members, func(m *ft.GroupMemberStatus) string { return m.Domain }) {
+	for _, m := range phrase.ByName(group.Members, func(m *overview.GroupMemberStatus) string { return m.Domain }) {
 		var notes []string
 		if m.Why != "" {
 			notes = append(notes, m.Why)
@@ -55,14 +56,14 @@ func (p *Page) Group(group *ft.GroupStatus) {
 	p.Linef("")
 	t := p.grid("LOSS OF", "TAKES", "LEAVES")
 	t.alignRight("TAKES", "LEAVES")
-	for _, x := range phrase.ByName(group.Losses, func(x *ft.GroupLoss) string { return x.Domain }) {
+	for _, x := range phrase.ByName(group.Losses, func(x *overview.GroupLoss) string { return x.Domain }) {
 		t.row(x.Domain, strconv.Itoa(x.Takes), p.paint(styleIfAny(styleBad, max(0, group.Keep-x.Leaves)), strconv.Itoa(x.Leaves)))
 	}
 	t.print()
 }
 
 // BadGroups returns the groups that have a problem.
-func BadGroups(all []ft.GroupStatus) (out []ft.GroupStatus) {
+func BadGroups(all []overview.GroupStatus) (out []overview.GroupStatus) {
 	for i := range all {
 		if all[i].Status != ft.PairCompliant || all[i].Reason != "" {
 			out = append(out, all[i])
@@ -72,7 +73,7 @@ func BadGroups(all []ft.GroupStatus) (out []ft.GroupStatus) {
 }
 
 // groupsOverview lists all groups in a small cluster, and only the groups that need attention in a large one.
-func (p *Page) groupsOverview(all []ft.GroupStatus) {
+func (p *Page) groupsOverview(all []overview.GroupStatus) {
 	if len(all) <= pairsMax {
 		p.Groups(all)
 		return

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -18,7 +19,7 @@ import (
 // two guests that replicate their own data, and fails over only if an operator has installed a promotion program.
 
 // guestCount prints the number of guests by state and protection.
-func (p *Page) guestCount(s *ft.Status) {
+func (p *Page) guestCount(s *overview.Status) {
 	n := s.GuestCount
 	parts := []string{fmt.Sprintf("GUESTS %d", n.Guests)}
 	for _, x := range summary.ShownCounts(n, s.Guests) {
@@ -40,13 +41,13 @@ const withStandby = "with-standby"
 
 // isProtectionUnknown reports whether guests have a display state only because the status comes from a snapshot that names no promotion
 // programs. The live cluster may consider these guests protected.
-func isProtectionUnknown(s *ft.Status, state summary.DisplayState) bool {
+func isProtectionUnknown(s *overview.Status, state summary.DisplayState) bool {
 	return state == summary.StandbyOnly && isBareSnapshot(s)
 }
 
 // isBareSnapshot reports whether a status comes from a snapshot without a list of guests. Such a snapshot names no promotion
 // programs.
-func isBareSnapshot(s *ft.Status) bool { return s.Leader == nil && s.GuestCount.Partial != "" }
+func isBareSnapshot(s *overview.Status) bool { return s.Leader == nil && s.GuestCount.Partial != "" }
 
 // displayStyle returns the color of a display state. Unprotected guests are highlighted only if warn is true.
 func displayStyle(state summary.DisplayState, warn bool) style {
@@ -88,7 +89,7 @@ func (p *Page) severityLabel(s ft.Severity) string {
 }
 
 // otherProblems prints the problems that no incident or remedy covers, except for the alarms.
-func (p *Page) otherProblems(s *ft.Status, all []ft.Condition) {
+func (p *Page) otherProblems(s *overview.Status, all []ft.Condition) {
 	all = slices.DeleteFunc(slices.Clone(all), func(c ft.Condition) bool { return c.Kind == ft.ConditionAlarm })
 	shown, more := firstRows(p, all, causesMax)
 	for _, c := range shown {
@@ -109,14 +110,14 @@ func (p *Page) sentences(indent int, prefix, text string) {
 
 // command prints a command on its own line, so that the line can be pasted into a shell. It prints nothing for an empty
 // command.
-func (p *Page) command(indent int, c ft.Command) {
+func (p *Page) command(indent int, c overview.Command) {
 	if c.Line != "" {
 		p.Linef("%s%s", strings.Repeat(" ", indent), p.formatCommand(c))
 	}
 }
 
 // formatCommand formats a command for pasting. If it must run on a particular host, a shell comment names that host.
-func (p *Page) formatCommand(c ft.Command) string {
+func (p *Page) formatCommand(c overview.Command) string {
 	if c.On == "" {
 		return p.paint(styleHead, c.Line)
 	}
@@ -136,18 +137,18 @@ func (p *Page) remedies(all []summary.Remedy) {
 
 // Guests prints the output of ftctl guests: the incidents, a table of the chosen guests, and which of them would stay down if
 // their host failed.
-func (p *Page) Guests(s *ft.Status, chosen []ft.GuestStatus) {
+func (p *Page) Guests(s *overview.Status, chosen []overview.GuestStatus) {
 	p.guestCount(s)
-	overview := summary.OverviewOf(s, time.Now())
-	p.incidents(overview.Incidents)
-	p.otherProblems(s, overview.Others)
+	problems := summary.OverviewOf(s, time.Now())
+	p.incidents(problems.Incidents)
+	p.otherProblems(s, problems.Others)
 	p.Linef("")
 	if len(chosen) == 0 {
 		p.Linef("no guests to list")
 	} else {
 		p.guestTable(s, chosen, s.GuestCount.Warn)
 	}
-	p.remedies(summary.Remedies(s, chosen, overview.Incidents))
+	p.remedies(summary.Remedies(s, chosen, problems.Incidents))
 	p.risks(s, chosen)
 	p.staleCopies(s)
 	if why := summary.Incomplete(s.GuestCount); why != "" {
@@ -157,16 +158,16 @@ func (p *Page) Guests(s *ft.Status, chosen []ft.GuestStatus) {
 }
 
 // risks names the guests that would not restart automatically if their host failed now.
-func (p *Page) risks(s *ft.Status, all []ft.GuestStatus) {
+func (p *Page) risks(s *overview.Status, all []overview.GuestStatus) {
 	var lost, short, manual, confirm []string
-	protect := ft.Command{}
+	protect := overview.Command{}
 	for i := range all {
 		switch g := &all[i]; {
 		// Without knowing the promotion programs, the risk cannot be judged.
-		case g.IfLost.Impact == ft.ImpactManual && isBareSnapshot(s):
-		case g.IfLost.Impact == ft.ImpactManual:
+		case g.IfLost.Impact == overview.ImpactManual && isBareSnapshot(s):
+		case g.IfLost.Impact == overview.ImpactManual:
 			manual = append(manual, g.Called())
-		case g.IfLost.Impact == ft.ImpactNoMemory:
+		case g.IfLost.Impact == overview.ImpactNoMemory:
 			short = append(short, g.Called())
 		case summary.AtRisk(g):
 			lost = append(lost, g.Called())
@@ -194,7 +195,7 @@ func (p *Page) risks(s *ft.Status, all []ft.GuestStatus) {
 }
 
 // guestTable prints one row per guest. Unprotected guests are highlighted only if warn is true.
-func (p *Page) guestTable(s *ft.Status, all []ft.GuestStatus, warn bool) {
+func (p *Page) guestTable(s *overview.Status, all []overview.GuestStatus, warn bool) {
 	t := p.grid("GUEST", "UUID", "STATE", "PROTECTION", "KIND", "HOST", "REPLICA", "VERIFIED", "WHY")
 	t.onlyWide("UUID")
 	t.setLastResort("KIND", "VERIFIED")
@@ -205,7 +206,7 @@ func (p *Page) guestTable(s *ft.Status, all []ft.GuestStatus, warn bool) {
 		why := summary.Why(g)
 		if color := displayStyle(summary.DisplayStateOf(g), warn); isProtectionUnknown(s, summary.DisplayStateOf(g)) {
 			protection = withStandby
-		} else if g.State == ft.ServiceRunning {
+		} else if g.State == overview.ServiceRunning {
 			protection = p.paint(color, protection)
 		} else {
 			state = p.paint(color, state)
@@ -221,7 +222,7 @@ func (p *Page) guestTable(s *ft.Status, all []ft.GuestStatus, warn bool) {
 
 // Guest prints the output of ftctl status GUEST: the verdict, details, hardware and alarms of one guest, and the command that
 // helps it. With -o wide, it also lists the ftctl commands to use instead of certain virsh commands. hardware may be nil.
-func (p *Page) Guest(s *ft.Status, g *ft.GuestStatus, alarms []ft.Alarm, hardware *wire.GuestHardware) {
+func (p *Page) Guest(s *overview.Status, g *overview.GuestStatus, alarms []ft.Alarm, hardware *wire.GuestHardware) {
 	const highlightUnprotected = true
 	verdict := p.paint(displayStyle(summary.DisplayStateOf(g), highlightUnprotected), summary.Verdict(g))
 	if isProtectionUnknown(s, summary.DisplayStateOf(g)) {
@@ -256,7 +257,7 @@ func (p *Page) Guest(s *ft.Status, g *ft.GuestStatus, alarms []ft.Alarm, hardwar
 }
 
 // virshAlternatives lists the virsh commands that work differently for a mirrored guest, each with the command to use instead.
-func (p *Page) virshAlternatives(indent int, g *ft.GuestStatus) {
+func (p *Page) virshAlternatives(indent int, g *overview.GuestStatus) {
 	label := "instead of"
 	for _, d := range summary.Differences(g) {
 		p.Parf(indent, "%-*s%s: %s", indent, label, d.Virsh, d.Instead)
@@ -267,5 +268,5 @@ func (p *Page) virshAlternatives(indent int, g *ft.GuestStatus) {
 // Deleted prints where the replica of a deleted guest is kept, and the command that removes it.
 func (p *Page) Deleted(g ft.DeletedGuest) {
 	p.Parf(9, "DELETED  %s was deleted on %s. Its replica on %s is kept until %s, and may be its last copy. To remove it now:", g.Name, g.Host, phrase.WithSize(phrase.SomeHosts(g.Replicas), g.DataGiB), phrase.Clock(g.Until))
-	p.command(9, ft.Command{Line: summary.Command("ftctl unprotect", g.UUID, "")})
+	p.command(9, overview.Command{Line: summary.Command("ftctl unprotect", g.UUID, "")})
 }

@@ -5,14 +5,15 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
 // ftctl status GUEST lists the alternatives to virsh commands only with -o wide, and is otherwise the same in both formats.
 func TestVirshAlternativesNeedWide(t *testing.T) {
-	var s ft.Status
-	summary.Fill(&s, []ft.GuestStatus{{
-		Name: "web", Host: "host-a", Kind: ft.MechanismMirror.String(), State: ft.ServiceRunning, Protection: ft.ProtectionLevelProtected,
+	var s overview.Status
+	summary.Fill(&s, []overview.GuestStatus{{
+		Name: "web", Host: "host-a", Kind: ft.MechanismMirror.String(), State: overview.ServiceRunning, Protection: overview.ProtectionLevelProtected,
 	}}, nil)
 	guest := &s.Guests[0]
 	printed := func(format Format) string {

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -17,10 +18,10 @@ import (
 type HostColumn struct {
 	head     string
 	onlyWide bool // The column is shown only with -o wide.
-	cell     func(*Page, *ft.HostStatus) string
+	cell     func(*Page, *overview.HostStatus) string
 
 	SortKey string // SortKey is the value of --sort that selects this column. It is empty if the table cannot be sorted by the column.
-	Compare func(a, b *ft.HostStatus) int
+	Compare func(a, b *overview.HostStatus) int
 }
 
 // HostColumns are the columns of the host table from left to right. The NOTES column follows them. PROT counts the protected
@@ -29,80 +30,84 @@ type HostColumn struct {
 var HostColumns = []HostColumn{
 	{
 		head: "HOST", SortKey: "name",
-		cell:    func(_ *Page, h *ft.HostStatus) string { return string(h.Name) },
-		Compare: func(a, b *ft.HostStatus) int { return text.CompareNatural(a.Name, b.Name) },
+		cell:    func(_ *Page, h *overview.HostStatus) string { return string(h.Name) },
+		Compare: func(a, b *overview.HostStatus) int { return text.CompareNatural(a.Name, b.Name) },
 	},
 	{
 		head: "FAULT DOMAIN", SortKey: "domain",
-		cell:    func(_ *Page, h *ft.HostStatus) string { return Dash(string(h.FaultDomain)) },
-		Compare: func(a, b *ft.HostStatus) int { return text.CompareNatural(a.FaultDomain, b.FaultDomain) },
+		cell:    func(_ *Page, h *overview.HostStatus) string { return Dash(string(h.FaultDomain)) },
+		Compare: func(a, b *overview.HostStatus) int { return text.CompareNatural(a.FaultDomain, b.FaultDomain) },
 	},
 	{
 		head: "STATE", SortKey: "state",
-		cell:    func(p *Page, h *ft.HostStatus) string { return p.paint(stateStyle(h.State), h.State.String()) },
-		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(b.State, a.State) }, // the worst first
+		cell:    func(p *Page, h *overview.HostStatus) string { return p.paint(stateStyle(h.State), h.State.String()) },
+		Compare: func(a, b *overview.HostStatus) int { return cmp.Compare(b.State, a.State) }, // the worst first
 	},
 	{
 		head: "PROT", SortKey: "primaries",
-		cell:    func(_ *Page, h *ft.HostStatus) string { return strconv.Itoa(h.Primaries) },
-		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.Primaries, b.Primaries) },
+		cell:    func(_ *Page, h *overview.HostStatus) string { return strconv.Itoa(h.Primaries) },
+		Compare: func(a, b *overview.HostStatus) int { return cmp.Compare(a.Primaries, b.Primaries) },
 	},
 	{
 		head: "REPL", SortKey: "secondaries",
-		cell:    func(_ *Page, h *ft.HostStatus) string { return strconv.Itoa(h.Secondaries) },
-		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.Secondaries, b.Secondaries) },
+		cell:    func(_ *Page, h *overview.HostStatus) string { return strconv.Itoa(h.Secondaries) },
+		Compare: func(a, b *overview.HostStatus) int { return cmp.Compare(a.Secondaries, b.Secondaries) },
 	},
 	{
 		head: "FREE CPU", SortKey: "cpu",
-		cell:    func(_ *Page, h *ft.HostStatus) string { return formatAmount(h.Unreserved().CPU, h.Capacity.CPU, 1, "") },
-		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.Unreserved().CPU, b.Unreserved().CPU) },
+		cell: func(_ *Page, h *overview.HostStatus) string {
+			return formatAmount(h.Unreserved().CPU, h.Capacity.CPU, 1, "")
+		},
+		Compare: func(a, b *overview.HostStatus) int { return cmp.Compare(a.Unreserved().CPU, b.Unreserved().CPU) },
 	},
 	{
 		head: "USED", SortKey: "used", cell: usedMemory,
-		Compare: func(a, b *ft.HostStatus) int {
+		Compare: func(a, b *overview.HostStatus) int {
 			return cmp.Compare(usageOf(a).Used.MemoryMiB, usageOf(b).Used.MemoryMiB)
 		},
 	},
 	{
 		head: "RESERVED", SortKey: "reserved", cell: reservedMemory,
-		Compare: func(a, b *ft.HostStatus) int {
+		Compare: func(a, b *overview.HostStatus) int {
 			return cmp.Compare(usageOf(a).Reserved.MemoryMiB, usageOf(b).Reserved.MemoryMiB)
 		},
 	},
 	{
 		head: "FREE MEMORY", SortKey: "memory",
-		cell: func(_ *Page, h *ft.HostStatus) string {
+		cell: func(_ *Page, h *overview.HostStatus) string {
 			return formatMemory(h.Unreserved().MemoryMiB, h.Capacity.MemoryMiB)
 		},
-		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.Unreserved().MemoryMiB, b.Unreserved().MemoryMiB) },
+		Compare: func(a, b *overview.HostStatus) int {
+			return cmp.Compare(a.Unreserved().MemoryMiB, b.Unreserved().MemoryMiB)
+		},
 	},
 	{
 		head: "FREE DISK", SortKey: "disk",
-		cell:    func(_ *Page, h *ft.HostStatus) string { return formatStorage(h.Free, h.Capacity) },
-		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.Free.DiskGiB, b.Free.DiskGiB) },
+		cell:    func(_ *Page, h *overview.HostStatus) string { return formatStorage(h.Free, h.Capacity) },
+		Compare: func(a, b *overview.HostStatus) int { return cmp.Compare(a.Free.DiskGiB, b.Free.DiskGiB) },
 	},
 	{
 		head: "FREE NIC", SortKey: "nic",
-		cell:    func(_ *Page, h *ft.HostStatus) string { return formatNetwork(h.Free.NICMbps, h.Capacity.NICMbps) },
-		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.Free.NICMbps, b.Free.NICMbps) },
+		cell:    func(_ *Page, h *overview.HostStatus) string { return formatNetwork(h.Free.NICMbps, h.Capacity.NICMbps) },
+		Compare: func(a, b *overview.HostStatus) int { return cmp.Compare(a.Free.NICMbps, b.Free.NICMbps) },
 	},
 	{
 		head: "RA", SortKey: "ra",
-		cell:    func(_ *Page, h *ft.HostStatus) string { return fmt.Sprintf("%.1f", h.RA) },
-		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.RA, b.RA) },
+		cell:    func(_ *Page, h *overview.HostStatus) string { return fmt.Sprintf("%.1f", h.RA) },
+		Compare: func(a, b *overview.HostStatus) int { return cmp.Compare(a.RA, b.RA) },
 	},
 	{
 		head: "DRIVER", onlyWide: true,
-		cell: func(_ *Page, h *ft.HostStatus) string { return Dash(h.Driver) },
+		cell: func(_ *Page, h *overview.HostStatus) string { return Dash(h.Driver) },
 	},
 	{
 		head: "LABELS", onlyWide: true,
-		cell: func(_ *Page, h *ft.HostStatus) string { return Labels(h.Labels) },
+		cell: func(_ *Page, h *overview.HostStatus) string { return Labels(h.Labels) },
 	},
 }
 
 // Hosts prints the table of hosts. controls holds what operators have set, such as drains and cordons, and may be nil.
-func (p *Page) Hosts(all []ft.HostStatus, controls *ft.Controls) {
+func (p *Page) Hosts(all []overview.HostStatus, controls *ft.Controls) {
 	if controls != nil {
 		p.Paused(controls.Pause)
 		for _, f := range byTarget(controls.Forgotten) {
@@ -124,7 +129,7 @@ func (p *Page) Hosts(all []ft.HostStatus, controls *ft.Controls) {
 	if p.wraps {
 		g.setLastResort("FREE CPU", "FREE DISK")
 	}
-	if !slices.ContainsFunc(all, func(h ft.HostStatus) bool { return h.Usage != nil }) { // No host's capacity is known.
+	if !slices.ContainsFunc(all, func(h overview.HostStatus) bool { return h.Usage != nil }) { // No host's capacity is known.
 		g.onlyWide("USED")
 		g.onlyWide("RESERVED")
 	}
@@ -139,7 +144,7 @@ func (p *Page) Hosts(all []ft.HostStatus, controls *ft.Controls) {
 }
 
 // notes returns the NOTES cell of a host, which says why the host accepts no guests and what is wrong with it.
-func (p *Page) notes(h ft.HostStatus, controls *ft.Controls) string {
+func (p *Page) notes(h overview.HostStatus, controls *ft.Controls) string {
 	var notes []string
 	cordon, drain := cordonAndDrainNotes(controls, h)
 	if controls != nil && controls.Fence(h.Name) != nil {
@@ -151,7 +156,7 @@ func (p *Page) notes(h ft.HostStatus, controls *ft.Controls) string {
 		notes = append(notes, cordon)
 	}
 	if h.Draining {
-		notes = append(notes, withSeparator(p.drained.describeHosts([]ft.HostStatus{h}, string(h.Name)))+drain)
+		notes = append(notes, withSeparator(p.drained.describeHosts([]overview.HostStatus{h}, string(h.Name)))+drain)
 	}
 	if h.FaultDomain == "" {
 		notes = append(notes, "no label: never a destination")

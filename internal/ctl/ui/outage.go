@@ -6,16 +6,17 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 )
 
-// This file describes an ft.Outage, which predicts what would happen to the guests if some hosts were lost, as a count of
+// This file describes an overview.Outage, which predicts what would happen to the guests if some hosts were lost, as a count of
 // guests for each outcome. "ftctl status" prints it for the worst fault domain, and "ftctl drill" for the simulated loss. A
 // failover needs a majority of the voters, which are the hosts that elect the leader.
 
 // worstLoss prints the fault domain whose loss would do the most harm, with the consequences.
-func (p *Page) worstLoss(s *ft.Status) {
+func (p *Page) worstLoss(s *overview.Status) {
 	if o := s.WorstLoss; o != nil {
 		head := fmt.Sprintf("%s  of %s would be worst:", p.paint(styleHead, "LOSS"), o.Domain)
 		parts := p.describeOutage(o, s.Failover)
@@ -32,7 +33,7 @@ func (p *Page) worstLoss(s *ft.Status) {
 
 // describeOutage describes what would happen to the guests of lost hosts, with one phrase for each outcome. failover is nil if
 // the leader's failover settings are unknown.
-func (p *Page) describeOutage(outage *ft.Outage, failover *ft.FailoverTerms) []string {
+func (p *Page) describeOutage(outage *overview.Outage, failover *overview.FailoverTerms) []string {
 	var parts []string
 	add := func(n int, one, many string) {
 		if n > 0 {
@@ -80,7 +81,7 @@ func delaySuffix(s float64) string {
 
 // drillOutage prints what would happen to the guests of the hosts that fail in a drill. It also explains the estimated times and
 // suggests improvements.
-func (p *Page) drillOutage(outage *ft.Outage, failover *ft.FailoverTerms) {
+func (p *Page) drillOutage(outage *overview.Outage, failover *overview.FailoverTerms) {
 	parts := p.describeOutage(outage, failover)
 	if len(parts) == 0 {
 		return
@@ -111,7 +112,7 @@ func (p *Page) drillOutage(outage *ft.Outage, failover *ft.FailoverTerms) {
 }
 
 // startsWhen says when the first mirrored guest of a lost host starts elsewhere.
-func startsWhen(outage *ft.Outage, failover *ft.FailoverTerms) string {
+func startsWhen(outage *overview.Outage, failover *overview.FailoverTerms) string {
 	// The start is normally due when both timeouts have expired. It can be earlier, or later if it waits for a watchdog.
 	timeoutS := max(failover.PromoteAfterS, failover.LostAfterS)
 	if outage.StartAgainS < timeoutS {

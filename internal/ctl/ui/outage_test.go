@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // A drill says when the guests start, and why not earlier.
@@ -23,7 +23,7 @@ func TestWhenGuestsStartAgain(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			p := &Page{}
-			p.drillOutage(&ft.Outage{StartAgain: 1, StartAgainS: tt.after}, &ft.FailoverTerms{Mode: "auto", LostAfterS: 5, PromoteAfterS: 20, Fence: tt.fence})
+			p.drillOutage(&overview.Outage{StartAgain: 1, StartAgainS: tt.after}, &overview.FailoverTerms{Mode: "auto", LostAfterS: 5, PromoteAfterS: 20, Fence: tt.fence})
 			if !strings.HasSuffix(p.String(), tt.want) {
 				t.Errorf("%s\nwant at its end %s", p, tt.want)
 			}
@@ -34,8 +34,8 @@ func TestWhenGuestsStartAgain(t *testing.T) {
 // A drill says for each kind of guest what would happen, and how long that takes.
 func TestWhatHappensToEachKind(t *testing.T) {
 	unpaired := 1
-	o := ft.Outage{StartAgain: 41, StartAgainS: 39.5, Continue: 6, ContinueS: 5, Promote: 1, Wait: 2, Down: 3, Unpaired: &unpaired}
-	got := (&Page{}).describeOutage(&o, &ft.FailoverTerms{Mode: "auto", Fence: true})
+	o := overview.Outage{StartAgain: 41, StartAgainS: 39.5, Continue: 6, ContinueS: 5, Promote: 1, Wait: 2, Down: 3, Unpaired: &unpaired}
+	got := (&Page{}).describeOutage(&o, &overview.FailoverTerms{Mode: "auto", Fence: true})
 	want := []string{
 		"41 mirrored guests start again after about 40s", "6 COLO guests continue after about 5s",
 		"1 replicated pair is promoted when its host has been powered off", "2 replicated pairs stay down unless you or the application promote the secondary",
@@ -49,7 +49,7 @@ func TestWhatHappensToEachKind(t *testing.T) {
 // Without a watchdog or a fence device, the automatic mode waits for an operator.
 func TestWhoWaitsForAnOperator(t *testing.T) {
 	p := &Page{}
-	p.drillOutage(&ft.Outage{StartAgain: 3, Confirm: 2, StartAgainS: 30}, &ft.FailoverTerms{Mode: "auto", LostAfterS: 5, PromoteAfterS: 20})
+	p.drillOutage(&overview.Outage{StartAgain: 3, Confirm: 2, StartAgainS: 30}, &overview.FailoverTerms{Mode: "auto", LostAfterS: 5, PromoteAfterS: 20})
 	for _, want := range []string{"1 mirrored guest starts again after about 30s", "2 mirrored guests wait for you to confirm that their hosts are off", "check it, then use ftctl failover --all"} {
 		if !strings.Contains(strings.Join(strings.Fields(p.String()), " "), want) {
 			t.Errorf("%s\nwant %s", p, want)

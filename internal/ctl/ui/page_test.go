@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/status"
 )
 
@@ -18,10 +19,10 @@ func TestStatusInTrouble(t *testing.T) {
 	none := ft.HostID("")
 	s.Leader, s.ViewAgeS = &none, 75
 	s.Summary = ft.Compliance{Pairs: 4, Compliant: 1, NonCompliant: 1, Unknown: 1, Unprotected: 1}
-	s.Pairs = []ft.PairStatus{{Name: "db", Status: ft.PairConflict, Reason: "two primaries"}}
-	s.Matrix = ft.StatusMatrix{}
+	s.Pairs = []overview.PairStatus{{Name: "db", Status: ft.PairConflict, Reason: "two primaries"}}
+	s.Matrix = overview.StatusMatrix{}
 	s.Unsettled = "1 of 3 voters answers"
-	s.Auto = &ft.AutoStatus{Mode: "auto", Held: "3 of 12 hosts lost in 20s (rack fd3)"}
+	s.Auto = &overview.AutoStatus{Mode: "auto", Held: "3 of 12 hosts lost in 20s (rack fd3)"}
 	s.Alarms = []ft.Alarm{{Code: ft.AlarmSplitBrain, Pair: "db", Text: "db-s is active on host-a and host-b"}}
 	s.Run = &ft.RunSummary{Plan: "p-1", By: "ann@host-a", Outcome: ft.RunRunning, Moves: 4, Done: 1, Failed: 1, Running: 2}
 	want := `GUESTS 1   DEGRADED 1   PROTECTED 0   (unprotected guests not counted)
@@ -53,7 +54,7 @@ func TestColorsKeepTheColumns(t *testing.T) {
 		status.PublishFromPairs(&s)
 		p.Status(s, "")
 		p.PlanText(twoMoves, nil)
-		p.Hosts([]ft.HostStatus{{Host: ft.Host{Name: "host-a", State: ft.StateDead, Cordoned: true}}}, nil)
+		p.Hosts([]overview.HostStatus{{Host: ft.Host{Name: "host-a", State: ft.StateDead, Cordoned: true}}}, nil)
 	}
 	if !strings.Contains(colored.String(), "\x1b[31mnon-compliant\x1b[0m") {
 		t.Errorf("no color in\n%q", colored.String())
@@ -99,7 +100,7 @@ func TestPlanThatSolvesLittle(t *testing.T) {
 	plan.Reason = "auto: swap, the spread of RA is 4 %"
 	plan.Unresolved = []ft.Problem{{Pair: "vm-9", Code: ft.ProblemNoCapacity, Reason: "host-c lacks memory 2 GiB", Remedy: "add memory to rack fd2"}}
 	p := &Page{}
-	p.PlanText(plan, []ft.HostStatus{{Host: ft.Host{Name: "host-b"}, FaultDomain: "fd1"}, {Host: ft.Host{Name: "host-c"}, FaultDomain: "fd2"}})
+	p.PlanText(plan, []overview.HostStatus{{Host: ft.Host{Name: "host-b"}, FaultDomain: "fd1"}, {Host: ft.Host{Name: "host-c"}, FaultDomain: "fd2"}})
 	want := `PLAN p-1   APPROACH swap   MOVES 2   COMPLIANT 0 → 2 of 2   NOT SOLVED 1
 auto: swap, the spread of RA is 4 %
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -28,12 +29,12 @@ func PairStatuses() []string {
 const noPairs = `nothing is protected: "ftctl protect GUEST" gives a guest a replica`
 
 // pairsOverview lists all pairs in a small cluster, and only the pairs that need attention in a large one.
-func (p *Page) pairsOverview(all []ft.PairStatus) {
+func (p *Page) pairsOverview(all []overview.PairStatus) {
 	if len(all) <= pairsMax {
 		p.Pairs(all)
 		return
 	}
-	var bad []ft.PairStatus
+	var bad []overview.PairStatus
 	for _, pair := range all {
 		if pair.Status != ft.PairCompliant || pair.Reason != "" || pair.Exposed() {
 			bad = append(bad, pair)
@@ -54,7 +55,7 @@ func (p *Page) pairsOverview(all []ft.PairStatus) {
 func countIs(n int, noun string) string { return phrase.CountOf(n, noun+" is", noun+"s are") }
 
 // Pairs prints the table of pairs.
-func (p *Page) Pairs(all []ft.PairStatus) {
+func (p *Page) Pairs(all []overview.PairStatus) {
 	if len(all) == 0 {
 		p.Linef(noPairs)
 		return
@@ -71,7 +72,7 @@ func (p *Page) Pairs(all []ft.PairStatus) {
 }
 
 // Replicas lists protected guests with their hosts and those of their replicas.
-func (p *Page) Replicas(all []ft.PairStatus) {
+func (p *Page) Replicas(all []overview.PairStatus) {
 	g := p.grid("GUEST", "HOST", "REPLICA")
 	for _, pair := range all {
 		g.row(pair.Called(), instancePlace(pair.Primary), secondaryPlaces(pair))
@@ -81,9 +82,9 @@ func (p *Page) Replicas(all []ft.PairStatus) {
 
 // pairStatus returns the STATUS cell of a pair. A pair that is stopped or currently unprotected is shown as such, even if its
 // placement is compliant.
-func (p *Page) pairStatus(pair ft.PairStatus) string {
+func (p *Page) pairStatus(pair overview.PairStatus) string {
 	switch {
-	case pair.Stopped == ft.ServiceDown:
+	case pair.Stopped == overview.ServiceDown:
 		return p.paint(styleLoud, string(pair.Stopped))
 	case pair.Stopped != "":
 		return string(pair.Stopped)
@@ -94,14 +95,14 @@ func (p *Page) pairStatus(pair ft.PairStatus) string {
 }
 
 // briefReason returns the reason for a pair's status without the hosts and fault domains that the table shows already.
-func briefReason(pair ft.PairStatus) string {
+func briefReason(pair overview.PairStatus) string {
 	if pair.Short != nil {
 		pair.Reason = pair.Short.Brief
 	}
 	return pair.Why()
 }
 
-func (p *Page) pairsWide(all []ft.PairStatus) {
+func (p *Page) pairsWide(all []overview.PairStatus) {
 	g := p.grid("PAIR", "MECHANISM", "PRIMARY", "DOMAIN", "UUID", "SECONDARY", "DOMAIN", "UUID", "STATUS", "WHY")
 	for _, pair := range all {
 		primaryDomain, primaryUUID := identity(pair.Primary)
@@ -113,7 +114,7 @@ func (p *Page) pairsWide(all []ft.PairStatus) {
 }
 
 // secondaryPlaces returns where the secondaries of a pair are.
-func secondaryPlaces(pair ft.PairStatus) string {
+func secondaryPlaces(pair overview.PairStatus) string {
 	all := instancePlace(pair.FirstSecondary())
 	for i := 1; i < len(pair.Secondaries); i++ {
 		all += ", " + instancePlace(&pair.Secondaries[i])
@@ -123,7 +124,7 @@ func secondaryPlaces(pair ft.PairStatus) string {
 
 // instancePlace returns the host and fault domain of an instance, such as "host-a (fd1)". It returns "-" if the instance does not exist
 // or was not reported.
-func instancePlace(instance *ft.InstanceStatus) string {
+func instancePlace(instance *overview.InstanceStatus) string {
 	if instance == nil {
 		return "-"
 	}
@@ -143,7 +144,7 @@ func hostIn(h ft.HostID, d ft.Domain) string {
 }
 
 // identity returns the libvirt domain name and UUID of an instance, with "-" for what is unknown.
-func identity(instance *ft.InstanceStatus) (domain, uuid string) {
+func identity(instance *overview.InstanceStatus) (domain, uuid string) {
 	if instance == nil {
 		return "-", "-"
 	}
@@ -155,7 +156,7 @@ func identity(instance *ft.InstanceStatus) (domain, uuid string) {
 
 // pairStyle returns the color of a pair's status. A compliant pair has a reason only if one of its hosts is not alive, and is
 // then shown as a warning.
-func pairStyle(pair ft.PairStatus) style {
+func pairStyle(pair overview.PairStatus) style {
 	if pair.Status == ft.PairCompliant && pair.Reason != "" {
 		return styleWarn
 	}
@@ -176,13 +177,13 @@ func statusStyle(s ft.PairCompliance) style {
 }
 
 // SortedHosts sorts hosts by name.
-func SortedHosts(all []ft.HostStatus) []ft.HostStatus {
-	return phrase.ByName(all, func(h *ft.HostStatus) ft.HostID { return h.Name })
+func SortedHosts(all []overview.HostStatus) []overview.HostStatus {
+	return phrase.ByName(all, func(h *overview.HostStatus) ft.HostID { return h.Name })
 }
 
 // SortedPairs sorts pairs by name.
-func SortedPairs(all []ft.PairStatus) []ft.PairStatus {
-	return phrase.ByName(all, func(l *ft.PairStatus) string { return l.Name })
+func SortedPairs(all []overview.PairStatus) []overview.PairStatus {
+	return phrase.ByName(all, func(l *overview.PairStatus) string { return l.Name })
 }
 
 func byTarget(all []ft.Control) []ft.Control {

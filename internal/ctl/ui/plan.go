@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -19,7 +20,7 @@ import (
 
 // PlanText prints a plan: a summary, each move with its reason, the matrix before and after, and the problems that the plan
 // does not solve. If hosts is nil, hosts are printed without their fault domain.
-func (p *Page) PlanText(plan ft.Plan, hosts []ft.HostStatus) {
+func (p *Page) PlanText(plan ft.Plan, hosts []overview.HostStatus) {
 	compliance := plan.Compliance
 	if len(plan.Moves) == 0 {
 		switch {
@@ -56,7 +57,7 @@ func (p *Page) PlanText(plan ft.Plan, hosts []ft.HostStatus) {
 }
 
 // Proposal prints a plan before it is executed. The caller prints a confirmation prompt or the progress next.
-func (p *Page) Proposal(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
+func (p *Page) Proposal(plan ft.Plan, hosts []overview.HostStatus, pause *ft.Pause) {
 	p.Paused(pause)
 	p.PlanText(plan, hosts)
 	if len(plan.Moves) > 0 {
@@ -98,7 +99,7 @@ func whyMove(m ft.Move) string {
 
 // warnOfUnreachable warns about hosts that are not alive, whose guests may or may not be running. A pair on such a host can
 // still count as compliant by its placement, and no plan moves it.
-func (p *Page) warnOfUnreachable(hosts []ft.HostStatus) {
+func (p *Page) warnOfUnreachable(hosts []overview.HostStatus) {
 	var names []string
 	hosts = SortedHosts(hosts)
 	for i := range hosts {
@@ -263,7 +264,7 @@ func formatMoveIDs(ids []int) string {
 }
 
 // domainsOf maps hosts to their fault domains.
-func domainsOf(hosts []ft.HostStatus) map[ft.HostID]ft.Domain {
+func domainsOf(hosts []overview.HostStatus) map[ft.HostID]ft.Domain {
 	m := make(map[ft.HostID]ft.Domain, len(hosts))
 	for _, h := range hosts {
 		m[h.Name] = h.FaultDomain

@@ -4,17 +4,17 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 func TestAShortageOfMemoryIsARiskOfItsOwn(t *testing.T) {
-	guests := []ft.GuestStatus{
-		{Name: "db", State: ft.ServiceRunning, Protection: ft.ProtectionLevelDegraded, IfLost: ft.IfLost{Impact: ft.ImpactNoMemory}},
-		{Name: "web", State: ft.ServiceRunning, Protection: ft.ProtectionLevelNone, IfLost: ft.IfLost{Impact: ft.ImpactLost}},
+	guests := []overview.GuestStatus{
+		{Name: "db", State: overview.ServiceRunning, Protection: overview.ProtectionLevelDegraded, IfLost: overview.IfLost{Impact: overview.ImpactNoMemory}},
+		{Name: "web", State: overview.ServiceRunning, Protection: overview.ProtectionLevelNone, IfLost: overview.IfLost{Impact: overview.ImpactLost}},
 	}
 	var out strings.Builder
 	c := &Console{Stdout: &out, Format: formatTable, Getenv: func(string) string { return "" }}
-	if err := c.Print(nil, func(p *Page) { p.risks(&ft.Status{}, guests) }); err != nil {
+	if err := c.Print(nil, func(p *Page) { p.risks(&overview.Status{}, guests) }); err != nil {
 		t.Fatal(err)
 	}
 	got := strings.Join(strings.Fields(out.String()), " ")

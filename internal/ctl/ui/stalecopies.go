@@ -2,13 +2,14 @@ package ui
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 )
 
 // staleCopies lists the replicas of deleted guests and the stale copies, which use disk space but protect no guest. Each line is
 // followed by the command that deals with them. Without -o wide, the stale copies of a host share one line.
-func (p *Page) staleCopies(s *ft.Status) {
+func (p *Page) staleCopies(s *overview.Status) {
 	deleted, more := firstRows(p, s.Deleted, causesMax)
 	for _, g := range deleted {
 		p.Linef("")
@@ -33,7 +34,7 @@ func (p *Page) staleCopies(s *ft.Status) {
 
 // DiscardedCopies lists the stale copies that ftctl discard --all has deleted or would delete, and those that it leaves alone.
 // verb is "deleted" or "would delete". host is empty unless the command was limited to one host.
-func (p *Page) DiscardedCopies(verb string, host ft.HostID, deleted, kept []ft.StaleCopy) {
+func (p *Page) DiscardedCopies(verb string, host ft.HostID, deleted, kept []overview.StaleCopy) {
 	switch {
 	case len(deleted)+len(kept) > 0:
 	case host != "":

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -26,7 +27,7 @@ func (p *Page) RulePreview(v *wire.RuleChanged) {
 }
 
 // StandingRules prints the standing rules, followed by the given guests, which the rules have not protected.
-func (p *Page) StandingRules(s *ft.Status, guests []ft.GuestStatus) {
+func (p *Page) StandingRules(s *overview.Status, guests []overview.GuestStatus) {
 	if len(s.Rules) == 0 {
 		p.Linef("no rules: run ftctl rule set --all to protect every new guest")
 		return
@@ -60,7 +61,7 @@ func (p *Page) StandingRules(s *ft.Status, guests []ft.GuestStatus) {
 }
 
 // ruleProgress names the guests that a standing rule is about to protect, and those that are exempt from the rules.
-func (p *Page) ruleProgress(s *ft.Status) {
+func (p *Page) ruleProgress(s *overview.Status) {
 	if all := summary.AtStage(s, ft.RuleWaiting); len(all) > 0 {
 		p.Parf(4, "a rule will protect %s", phrase.SomeOf(summary.Names(all)))
 	}

@@ -5,11 +5,11 @@ import (
 	"strconv"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // starts lists the order in which guests would be restarted after a failure.
-func (p *Page) starts(all []ft.GuestStart) {
+func (p *Page) starts(all []overview.GuestStart) {
 	if len(all) == 0 {
 		return
 	}

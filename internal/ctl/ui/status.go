@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 )
@@ -18,21 +19,21 @@ import (
 
 // Status prints the output of ftctl status. dumpFile is the name of the file that the status was read from, or empty for a live
 // cluster. The matrix and the pairs are shown only with -o wide, or if the placement is wrong.
-func (p *Page) Status(s ft.Status, dumpFile string) {
-	overview := summary.OverviewOf(&s, time.Now())
-	incidents := overview.Incidents
+func (p *Page) Status(s overview.Status, dumpFile string) {
+	problems := summary.OverviewOf(&s, time.Now())
+	incidents := problems.Incidents
 	p.guestCount(&s)
 	p.incidents(incidents)
-	p.otherProblems(&s, overview.Others)
+	p.otherProblems(&s, problems.Others)
 	if text := summary.WithoutProtection(&s); text != "" && !s.GuestCount.Warn {
 		p.Parf(4, "%s", text)
 	}
 	p.ruleProgress(&s)
-	p.remedies(overview.Remedies)
+	p.remedies(problems.Remedies)
 	p.Linef("")
 	showsPlacement := p.wide || hasPlacementProblem(&s)
 	if showsPlacement { // The table of pairs explains all problems but those of a guest's setup.
-		p.otherTroubledGuests(&s, slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestStatus) bool { return !g.IfLost.Flaw.IsOfSetup() }), incidents)
+		p.otherTroubledGuests(&s, slices.DeleteFunc(slices.Clone(s.Guests), func(g overview.GuestStatus) bool { return !g.IfLost.Flaw.IsOfSetup() }), incidents)
 		p.items(p.appendSource(p.header(s), s, dumpFile))
 	} else {
 		p.otherTroubledGuests(&s, s.Guests, incidents)
@@ -69,7 +70,7 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 }
 
 // deadVoters names the voters that are dead, because fewer further failures then leave the cluster without a majority.
-func (p *Page) deadVoters(s *ft.Status) {
+func (p *Page) deadVoters(s *overview.Status) {
 	dead := s.DeadVoters()
 	if len(dead) == 0 {
 		return
@@ -80,21 +81,21 @@ func (p *Page) deadVoters(s *ft.Status) {
 
 // hasPlacementProblem reports whether the placement of any pair is wrong, or cannot be judged because a label is missing. Guests that are
 // down or have no replica do not count, because they are reported individually.
-func hasPlacementProblem(s *ft.Status) bool {
+func hasPlacementProblem(s *overview.Status) bool {
 	hosts := s.HostsByName()
-	alive := func(h *ft.InstanceStatus) bool {
+	alive := func(h *overview.InstanceStatus) bool {
 		return h != nil && hosts[h.Host] != nil && hosts[h.Host].State == ft.StateAlive
 	}
-	return slices.ContainsFunc(s.Pairs, func(pair ft.PairStatus) bool {
+	return slices.ContainsFunc(s.Pairs, func(pair overview.PairStatus) bool {
 		unlabelled := pair.Status == ft.PairUnknown && alive(pair.Primary) && alive(pair.FirstSecondary())
 		return pair.Status == ft.PairNonCompliant || pair.Status == ft.PairConflict || unlabelled
 	})
 }
 
 // otherTroubledGuests lists those of the guests that should be protected and have a problem that no incident or other warning covers.
-func (p *Page) otherTroubledGuests(s *ft.Status, guests []ft.GuestStatus, incidents []summary.Incident) {
+func (p *Page) otherTroubledGuests(s *overview.Status, guests []overview.GuestStatus, incidents []summary.Incident) {
 	inIncident := summary.PairsIn(incidents)
-	omit := func(g ft.GuestStatus) bool {
+	omit := func(g overview.GuestStatus) bool {
 		if g.Pair == "" || inIncident[g.Pair] {
 			return true
 		}
@@ -113,7 +114,7 @@ func (p *Page) otherTroubledGuests(s *ft.Status, guests []ft.GuestStatus, incide
 }
 
 // placementInFull prints the matrix and the pairs.
-func (p *Page) placementInFull(s *ft.Status) {
+func (p *Page) placementInFull(s *overview.Status) {
 	p.Linef("")
 	domains, cells := s.Shown()
 	if n := len(domains); n > matrixDomainsMax {
@@ -132,7 +133,7 @@ func (p *Page) placementInFull(s *ft.Status) {
 }
 
 // separation returns the labels in which the hosts of a guest and its replica must differ, such as "rack+power".
-func separation(s *ft.Status) string {
+func separation(s *overview.Status) string {
 	level := s.Level.String()
 	for _, k := range s.Keys {
 		level += "+" + k.Key
@@ -141,7 +142,7 @@ func separation(s *ft.Status) string {
 }
 
 // header returns the items of the header line, which counts the pairs by status.
-func (p *Page) header(s ft.Status) []string {
+func (p *Page) header(s overview.Status) []string {
 	c := summary.Placement(&s)
 	parts := []string{
 		"LEVEL " + separation(&s),
@@ -167,7 +168,7 @@ func (p *Page) header(s ft.Status) []string {
 
 // appendSource appends to the items of a header line whether moves are paused, and where the status comes from, which is a snapshot
 // or the leader.
-func (p *Page) appendSource(parts []string, s ft.Status, dumpFile string) []string {
+func (p *Page) appendSource(parts []string, s overview.Status, dumpFile string) []string {
 	if s.Paused() {
 		parts = append(parts, p.paint(styleWarn, "PAUSED"))
 	}
@@ -185,7 +186,7 @@ func (p *Page) appendSource(parts []string, s ft.Status, dumpFile string) []stri
 }
 
 // losses returns the header items that count the dead hosts, and the pairs that have lost one or all instances with them.
-func (p *Page) losses(l ft.Losses) []string {
+func (p *Page) losses(l overview.Losses) []string {
 	var parts []string
 	for _, x := range []struct {
 		n     int
@@ -205,7 +206,7 @@ func (p *Page) losses(l ft.Losses) []string {
 
 // notices prints the lines between the header and the tables, which an operator should read first. They cover alarms, operator
 // controls, the running plan, restores and rebuilds.
-func (p *Page) notices(s ft.Status) {
+func (p *Page) notices(s overview.Status) {
 	for _, merged := range mergedAlarms(s) {
 		alarm := merged.message
 		words := []string{p.paint(styleWarn, "ALARM"), alarm.Code}
@@ -291,7 +292,7 @@ func Age(seconds float64) string {
 
 // Controls prints what operators have set: a pause, fenced hosts, maintenance, drains and cordons. status is nil if the
 // cluster's status is unknown.
-func (p *Page) Controls(controls *ft.Controls, status *ft.Status) {
+func (p *Page) Controls(controls *ft.Controls, status *overview.Status) {
 	if controls == nil {
 		return
 	}
@@ -312,8 +313,8 @@ func (p *Page) Controls(controls *ft.Controls, status *ft.Status) {
 }
 
 // drainedInFile prints the draining hosts of a snapshot, which does not record who requested the drain.
-func (p *Page) drainedInFile(all []ft.HostStatus) {
-	var hosts []ft.HostStatus
+func (p *Page) drainedInFile(all []overview.HostStatus) {
+	var hosts []overview.HostStatus
 	var names []string
 	for _, h := range SortedHosts(all) {
 		if h.Draining {
@@ -328,7 +329,7 @@ func (p *Page) drainedInFile(all []ft.HostStatus) {
 
 // cordonAndDrainNotes returns the notes to show if a host is cordoned or draining. They name the operator and the reason if
 // controls is not nil.
-func cordonAndDrainNotes(controls *ft.Controls, h ft.HostStatus) (cordon, drain string) {
+func cordonAndDrainNotes(controls *ft.Controls, h overview.HostStatus) (cordon, drain string) {
 	cordon, drain = "cordoned", "draining"
 	if controls == nil {
 		return cordon, drain
@@ -369,7 +370,7 @@ func (p *Page) switchOffs(all []ft.SwitchOff) {
 }
 
 // ClosedHosts lists the hosts that accept no secondaries because an operator has drained or cordoned them.
-func ClosedHosts(hosts []ft.HostStatus) []string {
+func ClosedHosts(hosts []overview.HostStatus) []string {
 	var draining, cordoned []string
 	for _, h := range SortedHosts(hosts) {
 		switch {

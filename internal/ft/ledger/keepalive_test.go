@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -17,7 +18,7 @@ func TestMaintenanceThatIsSilent(t *testing.T) {
 		return l.Apply(l.Term, ledger.Entry{Kind: ledger.EntryMaintain, Term: l.Term, Maintenance: &m, AuditInfo: ft.AuditInfo{At: at}})
 	}
 	wrong := func() string {
-		for _, c := range summary.Conditions(&ft.Status{Controls: &l.Controls}, time.Now()) {
+		for _, c := range summary.Conditions(&overview.Status{Controls: &l.Controls}, time.Now()) {
 			return c.Key
 		}
 		return ""

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"math"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Rebuilding returns a sentence that estimates when the last of several guests will have its new replica. It returns an empty
 // string if there is no estimate, or if only one guest is affected, because the status of that guest already shows the
 // estimate.
-func Rebuilding(r *ft.Rebuilding) string {
+func Rebuilding(r *overview.Rebuilding) string {
 	if r == nil || r.Guests < 2 || r.LeftS == 0 {
 		return ""
 	}

@@ -5,13 +5,14 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // RemoveRehearsal is the command that removes a rehearsal, on the archive or in the cluster.
 const RemoveRehearsal = "ftctl restore --isolated --remove"
 
 // Rehearsal says how many guests a rehearsal has on which host, and how to remove them.
-func Rehearsal(guests []ft.RehearsedGuest) string {
+func Rehearsal(guests []overview.RehearsedGuest) string {
 	var hosts []ft.HostID
 	for _, g := range guests {
 		if !slices.Contains(hosts, g.Host) {

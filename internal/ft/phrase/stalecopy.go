@@ -5,10 +5,11 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // StaleCopy names a stale copy with its size: "the old replica of web on host-b (1.5 GiB)".
-func StaleCopy(stale ft.StaleCopy) string {
+func StaleCopy(stale overview.StaleCopy) string {
 	name := fmt.Sprintf("the old replica of %s on %s", stale.Name, stale.Host)
 	if stale.Kind == ft.StaleGuest {
 		name = fmt.Sprintf("the old guest %s on %s", stale.Name, stale.Host)
@@ -18,7 +19,7 @@ func StaleCopy(stale ft.StaleCopy) string {
 
 // ExceptKeptImages returns the clause that ends a statement about the deletion of a stale copy, such as ", except for the image
 // /images/web.qcow2, which stays on host-b". It returns an empty string if no image is known to stay.
-func ExceptKeptImages(stale ft.StaleCopy) string {
+func ExceptKeptImages(stale overview.StaleCopy) string {
 	switch {
 	case len(stale.KeptImages) == 1:
 		return fmt.Sprintf(", except for the image %s, which stays on %s", stale.KeptImages[0], stale.Host)

@@ -17,35 +17,42 @@ import (
 // snapshotBytesMax is the largest snapshot that Decode accepts. For comparison, 200,000 pairs take about 80 MB.
 const snapshotBytesMax = 512 << 20
 
-// Decode reads a snapshot (docs/formats.md, "Snapshot") strictly, fills in the defaults and
+// Decode is like DecodeDump, but returns only the snapshot.
+func Decode(r io.Reader) (ft.Snapshot, error) {
+	dump, err := DecodeDump(r)
+	return dump.Snapshot, err
+}
+
+// DecodeDump reads a dump (docs/formats.md, "Snapshot") strictly, fills in the defaults and
 // validates it. Hosts, pairs and rules are returned sorted by name. Every error in the content is a
 // *SnapshotError with the path in the file.
-func Decode(r io.Reader) (ft.Snapshot, error) {
+func DecodeDump(r io.Reader) (Dump, error) {
 	data, err := io.ReadAll(io.LimitReader(r, snapshotBytesMax+1))
 	if err != nil {
-		return ft.Snapshot{}, text.WithoutPath(err)
+		return Dump{}, text.WithoutPath(err)
 	}
 	if len(data) > snapshotBytesMax {
-		return ft.Snapshot{}, ft.SnapshotErrorf("", "larger than %v", ft.MiB(snapshotBytesMax>>20))
+		return Dump{}, ft.SnapshotErrorf("", "larger than %v", ft.MiB(snapshotBytesMax>>20))
 	}
 	if data, err = text.Decode(data); err != nil {
-		return ft.Snapshot{}, ft.SnapshotErrorf("", "%v", err)
+		return Dump{}, ft.SnapshotErrorf("", "%v", err)
 	}
-	s := ft.Snapshot{Policy: ft.DefaultPolicy()}
+	dump := Dump{Snapshot: ft.Snapshot{Policy: ft.DefaultPolicy()}}
 	nullKeepsDefault := jsonv1.MergeWithLegacySemantics(true)
-	if err := json.Unmarshal(data, &s, json.RejectUnknownMembers(true), strictEnums, nullKeepsDefault); err != nil {
+	if err := json.Unmarshal(data, &dump, json.RejectUnknownMembers(true), strictEnums, nullKeepsDefault); err != nil {
 		// For a file of another version, report the version rather than the first unknown field.
 		var v struct {
 			Version *int64 `json:"version"`
 		}
 		if json.Unmarshal(data, &v) == nil && v.Version != nil && *v.Version != ft.SnapshotVersion {
-			return ft.Snapshot{}, ft.WrongSnapshotVersion(*v.Version)
+			return Dump{}, ft.WrongSnapshotVersion(*v.Version)
 		}
-		return ft.Snapshot{}, explainJSON(data, err)
+		return Dump{}, explainJSON(data, err)
 	}
 	if err := checkRequiredKeys(data); err != nil {
-		return ft.Snapshot{}, err
+		return Dump{}, err
 	}
+	s := dump.Snapshot
 	for i := range s.Rules {
 		s.Rules[i].Level = cmp.Or(s.Rules[i].Level, ft.LevelHost)
 	}
@@ -53,9 +60,10 @@ func Decode(r io.Reader) (ft.Snapshot, error) {
 		s.Pairs[i].BootExtra = s.Pairs[i].BootExtra.Max(ft.Compute{})
 	}
 	if err := s.Validate(); err != nil { // before sorting, so that the paths match the file
-		return ft.Snapshot{}, err
+		return Dump{}, err
 	}
-	return s.Sorted(), nil
+	dump.Snapshot = s.Sorted()
+	return dump, nil
 }
 
 // strictEnums is a decoding option that rejects unknown enum values. In a file that a user may have written, an unknown value

@@ -257,7 +257,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(full)
 	}
 	f.Fuzz(func(t *testing.T, in []byte) {
-		s, err := snapshot.Decode(bytes.NewReader(in))
+		s, err := snapshot.DecodeDump(bytes.NewReader(in))
 		if err != nil {
 			if text := err.Error(); text == "" || strings.Contains(text, "\n") {
 				t.Errorf("error is not one line: %q", text)
@@ -275,7 +275,7 @@ func FuzzDecode(f *testing.F) {
 		if d := cmp.Diff(want, got); d != "" {
 			t.Errorf("encoding/json writes otherwise (-encoding/json +canonical):\n%s", d)
 		}
-		again, err := snapshot.Decode(bytes.NewReader(s.Canonical()))
+		again, err := snapshot.DecodeDump(bytes.NewReader(s.Canonical()))
 		if err != nil {
 			t.Fatalf("our own writing is refused: %v", err)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 const (
@@ -146,7 +147,7 @@ func (r Record) index(id string) (int, bool) {
 }
 
 // IDOf returns the ID under which a guest is recorded. It is empty if no host has reported the guest's UUID.
-func IDOf(g *ft.GuestStatus) string {
+func IDOf(g *overview.GuestStatus) string {
 	if g.Kind == ft.MechanismReplicated.String() {
 		return PairID(g.Pair)
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Checkup is what an agent observes about its own host and its connections to other hosts, for `ftctl doctor`. It contains only
@@ -230,8 +231,8 @@ type Round struct {
 	At      time.Time     `json:"at"` // by the clock of the querying host
 	Hosts   []RoundAnswer `json:"hosts"`
 	// Status is the leader's status. It is nil if there is no leader, or if StatusError is set.
-	Status      *ft.Status `json:"status,omitempty"`
-	StatusError string     `json:"status_error,omitempty"`
+	Status      *overview.Status `json:"status,omitempty"`
+	StatusError string           `json:"status_error,omitempty"`
 	// CommonCPU is nil if the querying host is a witness.
 	CommonCPU *CommonCPU `json:"common_cpu,omitempty"`
 }

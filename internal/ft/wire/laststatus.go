@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // LastStatus is what an agent remembers of the last status that a leader gave it. It is shown while no leader answers.
@@ -19,12 +20,12 @@ type LastStatus struct {
 
 // LastGuest is a guest in a LastStatus.
 type LastGuest struct {
-	Name       string             `json:"name"`               // the name under which the guest is shown
-	UUID       string             `json:"uuid,omitempty"`     // the guest's UUID in libvirt, if known
-	Host       ft.HostID          `json:"host,omitempty"`     // the guest's host, if known
-	State      ft.Service         `json:"state"`              // as in the guest's status
-	Protection ft.ProtectionLevel `json:"protection"`         // as in the guest's status
-	Replicas   []ft.HostID        `json:"replicas,omitempty"` // the hosts of the replicas for which the guest's writes wait
+	Name       string                   `json:"name"`               // the name under which the guest is shown
+	UUID       string                   `json:"uuid,omitempty"`     // the guest's UUID in libvirt, if known
+	Host       ft.HostID                `json:"host,omitempty"`     // the guest's host, if known
+	State      overview.Service         `json:"state"`              // as in the guest's status
+	Protection overview.ProtectionLevel `json:"protection"`         // as in the guest's status
+	Replicas   []ft.HostID              `json:"replicas,omitempty"` // the hosts of the replicas for which the guest's writes wait
 	// Doubt is the agent's reason to believe that the guest is no longer serving. Omitted if it has none.
 	Doubt string `json:"doubt,omitempty"`
 }

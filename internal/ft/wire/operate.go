@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/uptime"
 )
 
@@ -79,7 +80,9 @@ type History struct {
 }
 
 // PairOf returns the name of the pair under which a guest's events are recorded. It is empty if the guest has never been in one.
-func (h *History) PairOf(g *ft.GuestStatus) string { return cmp.Or(g.Pair, h.FormerPairs[g.UUID]) }
+func (h *History) PairOf(g *overview.GuestStatus) string {
+	return cmp.Or(g.Pair, h.FormerPairs[g.UUID])
+}
 
 // LeaderInfo is the current leader and the hosts that can become it.
 type LeaderInfo struct {

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 // An operation is a change that the leader completes in several steps, such as a drain. Package operation has the design.
@@ -130,14 +131,14 @@ const (
 type Remark struct {
 	Kind RemarkKind `json:"kind"`
 	// Changes counts the changes that the operation had made by then.
-	Changes int             `json:"changes,omitempty"`
-	Text    string          `json:"text,omitempty"`
-	Value   json.RawMessage `json:"value,omitempty"`
-	Plan    *ft.Plan        `json:"plan,omitempty"`
-	Hosts   []ft.HostStatus `json:"hosts,omitempty"`
-	Pause   *ft.Pause       `json:"pause,omitempty"`
-	View    *RunView        `json:"view,omitempty"`
-	Failure *Failure        `json:"failure,omitempty"`
+	Changes int                   `json:"changes,omitempty"`
+	Text    string                `json:"text,omitempty"`
+	Value   json.RawMessage       `json:"value,omitempty"`
+	Plan    *ft.Plan              `json:"plan,omitempty"`
+	Hosts   []overview.HostStatus `json:"hosts,omitempty"`
+	Pause   *ft.Pause             `json:"pause,omitempty"`
+	View    *RunView              `json:"view,omitempty"`
+	Failure *Failure              `json:"failure,omitempty"`
 	// Subject names the guest or the guests of a note. Clients do not get it, because Text begins with it.
 	Subject string `json:"-"`
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // This file has what a rolling upgrade from the previous release needs, and the messages about agents that are older than that.
@@ -15,7 +16,7 @@ import (
 //   - The keepalive with which package stream asks for zstd. Without it, the other end answers with deflate.
 //   - ledger.Entry.Applies. Without it, a voter discards all ownership records.
 //   - The key "custody" of a Raft snapshot. Without it, a voter lowers the version of its ledger.
-//   - ft.LedgerOf.Applies and ft.Status.GuestCount. Without them, the sender counts as unsupported.
+//   - ft.LedgerOf.Applies and overview.Status.GuestCount. Without them, the sender counts as unsupported.
 //   - The words of phrase.BlockedByReplica, by which a leader recognizes a guest that waits for its lost replica.
 //
 // Version 0.8 rejects unknown kinds of ledger entries and events, and unknown keys in an operator's request or in a goal.
@@ -43,7 +44,7 @@ func Unsupported(host ft.HostID) *ft.Fault {
 // CheckAnswer returns an error if a decoded response has a status without a list of guests. Only a leader that is older than the
 // previous release sends such a status, and no command could display it.
 func CheckAnswer(answer any) error {
-	status, _ := answer.(*ft.Status)
+	status, _ := answer.(*overview.Status)
 	if round, isRound := answer.(*Round); isRound {
 		status = round.Status
 	}

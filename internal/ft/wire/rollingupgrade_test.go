@@ -6,16 +6,17 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 func TestAStatusWithoutGuestsNamesTheLeader(t *testing.T) {
-	bare := ft.Status{Leader: new(ft.HostID("host-a"))}
+	bare := overview.Status{Leader: new(ft.HostID("host-a"))}
 	for _, answer := range []any{&bare, &Round{Status: &bare}} {
 		if err := CheckAnswer(answer); !ft.HasCode(err, ft.FaultRefused) || !strings.Contains(err.Error(), "host-a is older than 0.8") {
 			t.Errorf("%T: got %v, want a refusal that names the leader", answer, err)
 		}
 	}
-	for _, answer := range []any{&ft.Status{Leader: bare.Leader, GuestCount: &ft.GuestCount{}}, &Round{}, &ft.Plan{}} {
+	for _, answer := range []any{&overview.Status{Leader: bare.Leader, GuestCount: &overview.GuestCount{}}, &Round{}, &ft.Plan{}} {
 		if err := CheckAnswer(answer); err != nil {
 			t.Errorf("%T: %v", answer, err)
 		}

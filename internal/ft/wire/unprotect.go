@@ -33,7 +33,7 @@ type Unprotected struct {
 type DiscardRequest struct {
 	UUID string    `json:"uuid"`
 	Host ft.HostID `json:"host"`
-	// OnlySafe makes the leader refuse unless the copy is still safe to delete (ft.StaleCopy.Safe).
+	// OnlySafe makes the leader refuse unless the copy is still safe to delete (overview.StaleCopy.Safe).
 	OnlySafe bool   `json:"only_safe,omitempty"`
 	By       string `json:"by,omitempty"`
 }

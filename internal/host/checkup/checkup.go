@@ -25,6 +25,7 @@ import (
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/promote"
@@ -75,7 +76,7 @@ type Collector struct {
 	// AskFences queries the fence devices of the given hosts.
 	AskFences func(context.Context, []ft.HostID) []wire.FenceFact
 	// LeaderStatus returns the cluster's status. It works only while this host is the leader.
-	LeaderStatus func(context.Context) (ft.Status, error)
+	LeaderStatus func(context.Context) (overview.Status, error)
 }
 
 // config returns the configuration in effect.

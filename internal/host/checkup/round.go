@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -78,13 +79,13 @@ func (b *Collector) examine(ctx context.Context, answer *wire.RoundAnswer, targe
 }
 
 // leadersStatus returns the cluster's status from the leader, which may be this host.
-func (b *Collector) leadersStatus(ctx context.Context) (ft.Status, error) {
+func (b *Collector) leadersStatus(ctx context.Context) (overview.Status, error) {
 	l := b.Leadership()
 	switch l.Leader {
 	case b.Host:
 		return b.LeaderStatus(ctx)
 	case "":
-		return ft.Status{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known"}
+		return overview.Status{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known"}
 	}
 	return b.Peers.To(l.Leader).Status(ctx)
 }

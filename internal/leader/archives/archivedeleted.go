@@ -5,13 +5,14 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/reported"
 )
 
 // deletedForArchive returns the sorted UUIDs of the guests in an archive's invitation that an administrator has deliberately
 // deleted. A disaster recovery leaves such guests out, and their restore points may expire. So a guest counts as deleted only if
 // its host has seen libvirt undefine it, and the status no longer lists it.
-func deletedForArchive(s *ft.Status, v *ft.View, l *ledger.Ledger, opened ft.OpenedGuests) (uuids []string) {
+func deletedForArchive(s *overview.Status, v *ft.View, l *ledger.Ledger, opened ft.OpenedGuests) (uuids []string) {
 	for _, g := range v.Deleted {
 		uuids = append(uuids, g.UUID)
 	}
@@ -23,7 +24,7 @@ func deletedForArchive(s *ft.Status, v *ft.View, l *ledger.Ledger, opened ft.Ope
 		}
 	}
 	uuids = slices.DeleteFunc(uuids, func(uuid string) bool {
-		exists := slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.UUID == uuid })
+		exists := slices.ContainsFunc(s.Guests, func(g overview.GuestStatus) bool { return g.UUID == uuid })
 		return exists || !IsInInvitation(l, opened, uuid)
 	})
 	slices.Sort(uuids)

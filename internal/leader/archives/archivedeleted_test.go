@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/ownership"
 )
 
@@ -29,7 +30,7 @@ func TestWhichGuestsAnArchiveLearnsToBeDeleted(t *testing.T) {
 	} {
 		l := ledger.Ledger{Ownership: []ownership.Guest{{UUID: "1", Pair: "db", PrimaryHost: "host-a", Spec: ownership.Spec{Protected: test.isProtected}}}}
 		v := ft.View{Hosts: []ft.HostView{{Host: "host-c", Known: !test.isHostSilent}, {Host: test.undefinedOn, Known: true}}}
-		var s ft.Status
+		var s overview.Status
 		if test.undefinedOn != "" {
 			v.Hosts[1].Deleted = []string{"1"}
 		}
@@ -37,7 +38,7 @@ func TestWhichGuestsAnArchiveLearnsToBeDeleted(t *testing.T) {
 			v.Deleted = []ft.DeletedGuest{{UUID: "1"}}
 		}
 		if test.exists {
-			s.Guests = []ft.GuestStatus{{UUID: "1", Name: "db"}}
+			s.Guests = []overview.GuestStatus{{UUID: "1", Name: "db"}}
 		}
 		c := Catalog(&s, &v, &l, ft.OpenedGuests{All: !test.isHidden})
 		if got := len(c.Deleted) == 1; got != test.want || (len(c.Unoffered) == 1) != test.exists {

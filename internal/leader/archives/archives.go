@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reasons"
@@ -37,7 +38,7 @@ const (
 
 // isArchived reports whether an archive should back up a guest. The guest must be mirrored, have a local disk, and be among the
 // guests that were opened to the archive.
-func isArchived(guest *ft.GuestStatus, v *ft.View, opened ft.OpenedGuests) bool {
+func isArchived(guest *overview.GuestStatus, v *ft.View, opened ft.OpenedGuests) bool {
 	if guest.Kind != ft.MechanismMirror.String() || !opened.MayRead(guest.UUID, guest.Name) || ft.IsSelftest(guest.UUID) {
 		return false
 	}
@@ -56,10 +57,10 @@ func IsInInvitation(l *ledger.Ledger, opened ft.OpenedGuests, uuid string) bool 
 }
 
 // Catalog returns the guests that an archive may read, with their replicas that are in sync.
-func Catalog(s *ft.Status, v *ft.View, l *ledger.Ledger, opened ft.OpenedGuests) (c wire.Catalog) {
+func Catalog(s *overview.Status, v *ft.View, l *ledger.Ledger, opened ft.OpenedGuests) (c wire.Catalog) {
 	for i := range s.Guests {
 		guest := &s.Guests[i]
-		mayServe := guest.State == ft.ServiceRunning || guest.State == ft.ServicePaused
+		mayServe := guest.State == overview.ServiceRunning || guest.State == overview.ServicePaused
 		if mayServe && opened.MayRead(guest.UUID, guest.Name) {
 			c.Running = append(c.Running, guest.UUID)
 		}
@@ -75,7 +76,7 @@ func Catalog(s *ft.Status, v *ft.View, l *ledger.Ledger, opened ft.OpenedGuests)
 	return c
 }
 
-func catalogGuest(guest *ft.GuestStatus, v *ft.View, l *ledger.Ledger) wire.CatalogGuest {
+func catalogGuest(guest *overview.GuestStatus, v *ft.View, l *ledger.Ledger) wire.CatalogGuest {
 	entry := wire.CatalogGuest{UUID: guest.UUID, Name: guest.Name, Pair: guest.Pair, Start: v.ProtectedPair(guest.Pair).Protection.Start, Replicas: map[ft.HostID]int{}}
 	entry.Autostart = guest.Autostart != nil && *guest.Autostart
 	entry.Wanted = guest.Wanted
@@ -92,14 +93,14 @@ func catalogGuest(guest *ft.GuestStatus, v *ft.View, l *ledger.Ledger) wire.Cata
 }
 
 // replicasInSync returns the hosts from which an archive can read the current data of a guest.
-func replicasInSync(guest *ft.GuestStatus, v *ft.View, l *ledger.Ledger) (hosts []ft.HostID) {
-	if guest.State == ft.ServiceOff {
+func replicasInSync(guest *overview.GuestStatus, v *ft.View, l *ledger.Ledger) (hosts []ft.HostID) {
+	if guest.State == overview.ServiceOff {
 		return guest.Copies
 	}
 	record, _ := l.StoredGuest(guest.UUID)
 	// A recovery instance is a copy of the guest that was started on the archive after the site had failed. The cluster does
 	// not start the original then, so its replicas stay as they were at the time of the failure.
-	if guest.State == ft.ServiceDown && !assess.WhyNoAutomaticStart(l, guest.UUID).IsZero() {
+	if guest.State == overview.ServiceDown && !assess.WhyNoAutomaticStart(l, guest.UUID).IsZero() {
 		return slices.DeleteFunc(record.HostsWith(ownership.Current), func(host ft.HostID) bool {
 			replica := verify.ReplicationOn(v, host, guest.UUID)
 			return replica == nil || record.MayTakeOver(host, replica.Generation) != nil
@@ -190,7 +191,7 @@ func wrongClock(ahead time.Duration) ft.Reason {
 func shortLine(s string) string { return fmt.Sprintf("%.*s", archiveTextMax, text.Line(s)) }
 
 // PublishArchive adds an archive, its restore points of each guest, and its alarms to a status.
-func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive) {
+func PublishArchive(s *overview.Status, v *ft.View, now time.Time, archive ft.Archive) {
 	alarm := func(pair string, why ft.Reason) {
 		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Pair: pair, Text: why.String()})
 	}
@@ -242,7 +243,7 @@ func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive)
 }
 
 // awaitedSince returns the time from which the wait for a guest's next restore point counts.
-func awaitedSince(now time.Time, guest *ft.GuestStatus, v *ft.View, archive ft.Archive) time.Time {
+func awaitedSince(now time.Time, guest *overview.GuestStatus, v *ft.View, archive ft.Archive) time.Time {
 	if last := archive.Guests[guest.UUID].Last; !last.IsZero() {
 		return last
 	}
@@ -253,8 +254,8 @@ func awaitedSince(now time.Time, guest *ft.GuestStatus, v *ft.View, archive ft.A
 }
 
 // wasOffAt reports whether a guest has been shut off since before the given time.
-func wasOffAt(guest *ft.GuestStatus, at time.Time) bool {
-	return guest.State == ft.ServiceOff && !guest.Since.IsZero() && guest.Since.Before(at)
+func wasOffAt(guest *overview.GuestStatus, at time.Time) bool {
+	return guest.State == overview.ServiceOff && !guest.Since.IsZero() && guest.Since.Before(at)
 }
 
 func whyLate(guest string, archived ft.Archived) ft.Reason {
@@ -271,9 +272,9 @@ func whyLate(guest string, archived ft.Archived) ft.Reason {
 
 // isStoppedIndividually reports whether a guest is off because someone stopped this particular guest. A guest that was stopped by
 // ftctl stop --all, by the shutdown of its host or by a rollback is meant to run again.
-func isStoppedIndividually(guest *ft.GuestStatus, s *ft.Status, l *ledger.Ledger) bool {
+func isStoppedIndividually(guest *overview.GuestStatus, s *overview.Status, l *ledger.Ledger) bool {
 	record := l.FailoverRecord(guest.Pair)
-	if guest.State != ft.ServiceOff || !record.LastKnown.Stopped.IsOff() {
+	if guest.State != overview.ServiceOff || !record.LastKnown.Stopped.IsOff() {
 		return false
 	}
 	if record.StoppedWithAll || record.LastKnown.StoppedWithHost {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -36,9 +37,9 @@ func TestTheAlarmsOfAnArchive(t *testing.T) {
 	} {
 		report := wire.ArchiveReport{Now: there.Add(test.ahead - test.heard), EveryS: 900, Problems: test.problems, Guests: map[string]ft.Archived{"1": test.has, "2": {Points: 1}}}
 		record := WithReport(ft.Archive{Name: "far", Opened: ft.OpenedGuests{UUIDs: []string{"1"}}}, now.Add(-test.heard), report, []wire.CatalogGuest{{UUID: "1"}})
-		s := ft.Status{Guests: []ft.GuestStatus{{Name: "db", Pair: "db", UUID: "1", Kind: "mirror"}, {Name: "web", Pair: "web", UUID: "2", Kind: "mirror"}}}
+		s := overview.Status{Guests: []overview.GuestStatus{{Name: "db", Pair: "db", UUID: "1", Kind: "mirror"}, {Name: "web", Pair: "web", UUID: "2", Kind: "mirror"}}}
 		if test.off > 0 {
-			s.Guests[0].State, s.Guests[0].Since = ft.ServiceOff, now.Add(-test.off)
+			s.Guests[0].State, s.Guests[0].Since = overview.ServiceOff, now.Add(-test.off)
 		}
 		PublishArchive(&s, &ft.View{Protected: []ft.PairView{{Pair: "db"}, {Pair: "web"}}}, now, record)
 		if len(s.Alarms) != min(len(test.want), 1) || test.want != "" && !strings.Contains(s.Alarms[0].Text, test.want) {
@@ -51,7 +52,7 @@ func TestTheAlarmsOfAnArchive(t *testing.T) {
 }
 
 func TestAStandingProblemOfAnArchiveDoesNotHideItsSilence(t *testing.T) {
-	s, now := ft.Status{}, time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC)
+	s, now := overview.Status{}, time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC)
 	PublishArchive(&s, &ft.View{}, now, ft.Archive{Name: "far", Heard: now.Add(-time.Hour), EveryS: 60, Problems: []string{"it is full"}})
 	if got := summary.Conditions(&s, now); len(got) != 2 {
 		t.Errorf("got %+v, want a condition for each", got)

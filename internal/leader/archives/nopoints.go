@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
@@ -14,7 +15,7 @@ import (
 
 // GuestsWithEndedBackups returns the names of the guests that have restore points on an archive but get no new ones. It also matches by name,
 // because a guest that was rebuilt has a new UUID.
-func GuestsWithEndedBackups(s *ft.Status, v *ft.View, opened ft.OpenedGuests, r wire.ArchiveReport) (names []string) {
+func GuestsWithEndedBackups(s *overview.Status, v *ft.View, opened ft.OpenedGuests, r wire.ArchiveReport) (names []string) {
 	ended := map[string]bool{}
 	for _, name := range r.Names {
 		ended[name] = true
@@ -35,7 +36,7 @@ func GuestsWithEndedBackups(s *ft.Status, v *ft.View, opened ft.OpenedGuests, r 
 
 // PublishNoPoints adds the reason to the status of each guest that gets no restore points, and an alarm if the guest used to
 // get them. Call it after PublishArchive.
-func PublishNoPoints(s *ft.Status, v *ft.View, archives []ft.Archive) {
+func PublishNoPoints(s *overview.Status, v *ft.View, archives []ft.Archive) {
 	if len(archives) == 0 {
 		return
 	}
@@ -56,7 +57,7 @@ func PublishNoPoints(s *ft.Status, v *ft.View, archives []ft.Archive) {
 	}
 }
 
-func whyNoPoints(guest *ft.GuestStatus, v *ft.View) ft.Reason {
+func whyNoPoints(guest *overview.GuestStatus, v *ft.View) ft.Reason {
 	switch pair := v.ProtectedPair(guest.Pair); {
 	case guest.Kind != ft.MechanismMirror.String():
 		return reasons.BackupNeedsMirroring.With()

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
@@ -49,9 +50,9 @@ func WithRivals(recoveryInstances, stored []ft.RecoveryInstance, v *ft.View) []f
 }
 
 // publishRecoveryInstances adds an alarm for each of an archive's recovery instances whose original exists in the cluster.
-func publishRecoveryInstances(s *ft.Status, archive ft.Archive) {
+func publishRecoveryInstances(s *overview.Status, archive ft.Archive) {
 	for _, instance := range archive.RecoveryInstances {
-		i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.UUID == instance.Of })
+		i := slices.IndexFunc(s.Guests, func(g overview.GuestStatus) bool { return g.UUID == instance.Of })
 		isReturning := slices.ContainsFunc(s.Restores, func(r ft.RestoreProgress) bool {
 			return r.UUID == instance.Of && r.Source.RecoveryInstance == instance.Name && r.IsFinishing()
 		})
@@ -62,14 +63,14 @@ func publishRecoveryInstances(s *ft.Status, archive ft.Archive) {
 		advice := reasons.KeepOneCopy.With(guest.Name, instance.Name)
 		alarm := ft.Alarm{Code: ft.AlarmAway, Pair: cmp.Or(guest.Pair, guest.Name)}
 		alarm.Text = reasons.NewerDataOnArchive.With(guest.Name, archive.Name, advice).String()
-		if runs := guest.State == ft.ServiceRunning || guest.State == ft.ServicePaused; runs && instance.Running {
+		if runs := guest.State == overview.ServiceRunning || guest.State == overview.ServicePaused; runs && instance.Running {
 			alarm.Code = ft.AlarmRecoveryInstance
 			alarm.Text = reasons.RunsAlsoOnArchive.With(guest.Name, "the archive "+archive.Name, advice).String()
 		} else if !runs && !instance.Rivalled {
-			guest.SetRecovery(ft.RecoveryStatus{}, ft.Reason{})
+			guest.SetRecovery(overview.RecoveryStatus{}, ft.Reason{})
 			away := reasons.AwayOnArchive.With(archive.Name, guest.Name)
 			guest.SetReason(away)
-			guest.Help = ft.Command{Line: away.Remedy()}
+			guest.Help = overview.Command{Line: away.Remedy()}
 		}
 		s.Alarms = append(s.Alarms, alarm)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
@@ -21,7 +22,7 @@ import (
 const NamesInEvent = 5
 
 // PublishRemovedArchives adds a warning for each archive whose removal nobody has acknowledged.
-func PublishRemovedArchives(s *ft.Status, removed map[string]*ft.AuditInfo) {
+func PublishRemovedArchives(s *overview.Status, removed map[string]*ft.AuditInfo) {
 	for _, name := range slices.Sorted(maps.Keys(removed)) {
 		removal := reasons.ArchiveRemoved.With(name, ft.ZonedDate(removed[name].At.Local()))
 		s.Alarms = append(s.Alarms, reducedAlarm(name, "", removal))
@@ -29,7 +30,7 @@ func PublishRemovedArchives(s *ft.Status, removed map[string]*ft.AuditInfo) {
 }
 
 // publishReduction adds the warning about a guest whose restore points are reduced, unless that is acknowledged.
-func publishReduction(s *ft.Status, guest *ft.GuestStatus, archive ft.Archive) {
+func publishReduction(s *overview.Status, guest *overview.GuestStatus, archive ft.Archive) {
 	if reduced := unacknowledgedReduction(archive, guest.UUID); reduced != "" {
 		s.Alarms = append(s.Alarms, reducedAlarm(archive.Name, guest.Pair, reasons.BackupsReduced.With(guest.Name, archive.Name, reduced)))
 	}
@@ -37,7 +38,7 @@ func publishReduction(s *ft.Status, guest *ft.GuestStatus, archive ft.Archive) {
 
 // publishPassphrase adds the warning that nobody has confirmed having a copy of an archive's passphrase. If the archive's system disk
 // were lost, its encrypted restore points and TPM states could not be decrypted, and a disk that is sealed to a TPM would be lost too.
-func publishPassphrase(s *ft.Status, archive ft.Archive) {
+func publishPassphrase(s *overview.Status, archive ft.Archive) {
 	if archive.AwaitsPassphraseCopy() {
 		message := reasons.PassphraseNotSaved.With(archive.Name).String()
 		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmPassphrase, Archive: archive.Name, Text: message})

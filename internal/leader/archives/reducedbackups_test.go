@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -28,7 +29,7 @@ func (a *reportingArchive) report(reduced string, wantEvents, wantAlarms int) {
 		events = ReductionEvents(a.stored, record, catalog)
 		a.stored = record
 	}
-	s := ft.Status{Guests: []ft.GuestStatus{{Name: "db", Pair: "db", UUID: "1", Kind: "mirror"}}}
+	s := overview.Status{Guests: []overview.GuestStatus{{Name: "db", Pair: "db", UUID: "1", Kind: "mirror"}}}
 	PublishArchive(&s, &ft.View{Protected: []ft.PairView{{Pair: "db"}}}, a.now, record)
 	if len(events) != wantEvents || len(s.Alarms) != wantAlarms {
 		a.t.Fatalf("after a report of %q: got the events %+v and the alarms %+v, want %d and %d", reduced, events, s.Alarms, wantEvents, wantAlarms)
@@ -91,7 +92,7 @@ func TestEachPassphraseIsAWarningUntilItsCopyIsConfirmed(t *testing.T) {
 		if record := WithReport(stored, now, wire.ArchiveReport{Now: now, EveryS: 3600, PassphraseID: passphraseID}, nil); IsReportDue(stored, record) {
 			stored = record
 		}
-		var s ft.Status
+		var s overview.Status
 		PublishArchive(&s, &ft.View{}, now, stored) // A new leader has only the stored record.
 		if got := len(s.Alarms) == 1 && s.Alarms[0].Code == ft.AlarmPassphrase; got != wantAlarm {
 			t.Errorf("after a report of %q: got %+v, want an alarm: %v", passphraseID, s.Alarms, wantAlarm)

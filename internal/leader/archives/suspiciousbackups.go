@@ -2,6 +2,7 @@ package archives
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
@@ -20,7 +21,7 @@ func unacknowledgedSuspicion(archive ft.Archive, uuid string) *ft.Suspicion {
 	return suspicion
 }
 
-func publishSuspicion(s *ft.Status, guest *ft.GuestStatus, archive ft.Archive) {
+func publishSuspicion(s *overview.Status, guest *overview.GuestStatus, archive ft.Archive) {
 	if suspicion := unacknowledgedSuspicion(archive, guest.UUID); suspicion != nil {
 		message := reasons.Unacknowledged.With(phrase.Suspicion(guest.Name, *suspicion), archive.Name).String()
 		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmSuspiciousBackup, Archive: archive.Name, Pair: guest.Pair, Text: message})

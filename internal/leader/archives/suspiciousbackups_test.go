@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -18,7 +19,7 @@ func TestSuspiciousBackupsAreAWarningUntilAcknowledged(t *testing.T) {
 		record := WithReport(stored, now, wire.ArchiveReport{Now: now, EveryS: 3600, Guests: map[string]ft.Archived{"1": {Last: now, Suspicion: suspicion}}}, catalog)
 		events := SuspicionEvents(stored, record, catalog)
 		stored = record
-		s := ft.Status{Guests: []ft.GuestStatus{{Name: "db", Pair: "db", UUID: "1", Kind: "mirror"}}}
+		s := overview.Status{Guests: []overview.GuestStatus{{Name: "db", Pair: "db", UUID: "1", Kind: "mirror"}}}
 		PublishArchive(&s, &ft.View{Protected: []ft.PairView{{Pair: "db"}}}, now, stored)
 		if len(events) != wantEvents || len(s.Alarms) != wantAlarms || stored.AcknowledgedSuspicions["1"] != wantPassedOn {
 			t.Fatalf("after a report of %+v: got %+v, %+v and %v; want %d events, %d alarms and the acknowledgement %d",

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/verify"
@@ -67,7 +68,7 @@ func bootableReplicas(v *ft.View, pair ft.PairView) (all []DueBoot) {
 }
 
 // PublishTestBoots adds the last scheduled test boot of each mirrored guest to a status, and an alarm if it has failed.
-func PublishTestBoots(s *ft.Status, last map[string]*ft.TestBootOutcome) {
+func PublishTestBoots(s *overview.Status, last map[string]*ft.TestBootOutcome) {
 	for i := range s.Guests {
 		guest := &s.Guests[i]
 		if guest.Kind != ft.MechanismMirror.String() {
@@ -80,7 +81,7 @@ func PublishTestBoots(s *ft.Status, last map[string]*ft.TestBootOutcome) {
 	}
 }
 
-func bootAlarm(guest *ft.GuestStatus, r *ft.TestBootOutcome) ft.Alarm {
+func bootAlarm(guest *overview.GuestStatus, r *ft.TestBootOutcome) ft.Alarm {
 	message := reasons.TestBootFailed.With(guest.Name, r.Of, ft.ZonedDate(r.At.Local()), r.Error).String()
 	return ft.Alarm{Code: ft.AlarmTestBoot, Pair: guest.Pair, Text: message}
 }

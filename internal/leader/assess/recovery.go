@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
@@ -14,14 +15,14 @@ import (
 // already open (FailoverRecord.FailoverInProgress).
 
 // Recovery describes for the status how a failover would recover a guest that is down. It only rephrases the verdict, and
-// decides nothing. Both results are for ft.GuestStatus.SetRecovery.
-func (a *Assessment) Recovery() (status ft.RecoveryStatus, detail ft.Reason) {
+// decides nothing. Both results are for overview.GuestStatus.SetRecovery.
+func (a *Assessment) Recovery() (status overview.RecoveryStatus, detail ft.Reason) {
 	if record := a.record; record.FailoverInProgress() {
 		if why := a.state.Trouble(*record.FailoverRecord); !why.IsZero() {
-			return ft.RecoveryStatus{Recovery: ft.RecoveryBlocked}, reasons.CannotStartYet.With(record.Failover.To, why)
+			return overview.RecoveryStatus{Recovery: overview.RecoveryBlocked}, reasons.CannotStartYet.With(record.Failover.To, why)
 		}
 		waitsFor := a.state.Attempt(*record.FailoverRecord).WaitReason
-		return ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic}, ft.FirstReason(waitsFor, reasons.BeingStarted.With(record.Failover.To))
+		return overview.RecoveryStatus{Recovery: overview.RecoveryAutomatic}, ft.FirstReason(waitsFor, reasons.BeingStarted.With(record.Failover.To))
 	}
 	verdict := a.Verdict()
 	if verdict.Failover.To != "" && reported.StateOf(a.view, verdict.Failover.To) != ft.StateDead {
@@ -30,38 +31,38 @@ func (a *Assessment) Recovery() (status ft.RecoveryStatus, detail ft.Reason) {
 	if old := a.NewestOutdated(); old != nil {
 		from := *a
 		from.target = old
-		return ft.RecoveryStatus{Recovery: ft.RecoveryOutdated, LosslessAdvice: from.losslessAdvice().String()}, from.missingWrites()
+		return overview.RecoveryStatus{Recovery: overview.RecoveryOutdated, LosslessAdvice: from.losslessAdvice().String()}, from.missingWrites()
 	}
-	return ft.RecoveryStatus{Recovery: ft.RecoveryNone}, verdict.WhyUnsafe()
+	return overview.RecoveryStatus{Recovery: overview.RecoveryNone}, verdict.WhyUnsafe()
 }
 
 // FailoverRecovery describes for the status the recovery of a guest whose verdict has a failover target.
-func (a *Assessment) FailoverRecovery(verdict Verdict) (status ft.RecoveryStatus, detail ft.Reason) {
+func (a *Assessment) FailoverRecovery(verdict Verdict) (status overview.RecoveryStatus, detail ft.Reason) {
 	mode, wait := a.state.Settings.Failover.Mode, a.remainingWait(verdict)
 	automatic := mode == leader.FailoverAuto && !verdict.Confirm && !a.isClusterPaused()
-	status.Recovery = ft.RecoveryConfirm
+	status.Recovery = overview.RecoveryConfirm
 	detail = ft.FirstReason(verdict.WhyUnsafe(), verdict.ForceReason)
 	switch {
 	case verdict.NoMemory:
-		status.Recovery = ft.RecoveryBlocked
+		status.Recovery = overview.RecoveryBlocked
 	case wait > 0:
-		status.Recovery, status.Until = ft.RecoveryWaits, a.now.Add(wait).Round(time.Second)
+		status.Recovery, status.Until = overview.RecoveryWaits, a.now.Add(wait).Round(time.Second)
 		if automatic && (verdict.ForceReason.IsZero() || verdict.Wait > 0) {
-			status.Recovery = ft.RecoveryAutomatic
+			status.Recovery = overview.RecoveryAutomatic
 		}
 	case automatic && verdict.ForceReason.IsZero() && a.awaitsNextReport():
-		status.Recovery, detail = ft.RecoveryAutomatic, reasons.AwaitsConfirmedLoss.With()
+		status.Recovery, detail = overview.RecoveryAutomatic, reasons.AwaitsConfirmedLoss.With()
 	case !verdict.Safe():
-		status.Recovery = ft.RecoveryBlocked
+		status.Recovery = overview.RecoveryBlocked
 	case !verdict.ForceReason.IsZero() || mode == leader.FailoverOff: // the failover needs --force
-		status.Recovery = ft.RecoveryForce
+		status.Recovery = overview.RecoveryForce
 		status.LosslessAdvice = verdict.LosslessAdvice.String()
 		detail = ft.FirstReason(verdict.ForceReason, reasons.FailoverModeOff.With())
 		status.MayBeOn = verdict.MayBeOn
 	case automatic:
-		status.Recovery = ft.RecoveryAutomatic
+		status.Recovery = overview.RecoveryAutomatic
 	case !verdict.CheckAdvice.IsZero():
-		status.Recovery, detail = ft.RecoveryCheck, verdict.CheckAdvice
+		status.Recovery, detail = overview.RecoveryCheck, verdict.CheckAdvice
 	case mode == leader.FailoverAuto:
 		detail = reasons.NoStartsWhilePaused.With()
 	}

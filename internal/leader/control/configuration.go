@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/lookup"
 	"ftagent/internal/monitor/summary"
@@ -53,7 +54,7 @@ func (b API) Configuration(context.Context) (wire.Configuration, error) {
 }
 
 // configuredGuest returns what operators have requested for a guest, except for the guests that start before it.
-func configuredGuest(committed *ledger.Ledger, v *ft.View, status *ft.GuestStatus) wire.ConfiguredGuest {
+func configuredGuest(committed *ledger.Ledger, v *ft.View, status *overview.GuestStatus) wire.ConfiguredGuest {
 	record := committed.FailoverRecord(status.Pair)
 	guest := wire.ConfiguredGuest{Name: status.Name, UUID: cmp.Or(status.UUID, record.UUID), Host: status.Host}
 	var kind ft.Mechanism

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/records"
@@ -15,10 +16,10 @@ import (
 
 // Discard removes a stale copy of a guest at an operator's request, and returns a description of the removed copy. A stale copy
 // is a domain with its disk images that is left over on a host, for example after a failover, and may not run.
-func (b API) Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, error) {
+func (b API) Discard(ctx context.Context, r wire.DiscardRequest) (overview.StaleCopy, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.StaleCopy{}, err
+		return overview.StaleCopy{}, err
 	}
 	v := l.View()
 	staleCopy, removal, err := stale.Discard(new(l.Voter.Ledger()), &v, r)

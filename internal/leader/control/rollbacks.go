@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
@@ -175,7 +176,7 @@ func (l *Controller) awaitPrimaryHost(ctx context.Context, r wire.RestoreRequest
 }
 
 // publishRestores adds the restores that are in progress to a status.
-func (l *Controller) publishRestores(s *ft.Status, v *ft.View) {
+func (l *Controller) publishRestores(s *overview.Status, v *ft.View) {
 	restores.PublishRestores(s, l.Restores(v))
 	if slices.ContainsFunc(s.Restores, ft.RestoreProgress.AwaitsMembers) {
 		restores.PublishInterruptedRestores(s, new(l.Voter.Ledger()))

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/stale"
 )
 
@@ -15,7 +16,7 @@ import (
 
 // userStatus returns the status without the guests of self-tests, which lose their replicas and hosts on purpose. The commands,
 // the web UI, the metrics and the notifications all read this status, so a self-test raises no alarm in any of them.
-func (l *Controller) userStatus(v ft.View, committed ledger.Ledger) ft.Status {
+func (l *Controller) userStatus(v ft.View, committed ledger.Ledger) overview.Status {
 	s := l.status(v.WithoutSelftests(), committed)
 	s.Alarms = slices.DeleteFunc(s.Alarms, func(a ft.Alarm) bool { return ft.IsSelftestPair(a.Pair) })
 	if wasForSelftests(committed.Run) {
@@ -31,10 +32,10 @@ func wasForSelftests(run *ft.Run) bool {
 }
 
 // SelftestStatus returns the cluster's status including the guests of self-tests.
-func (b API) SelftestStatus(context.Context) (ft.Status, error) {
+func (b API) SelftestStatus(context.Context) (overview.Status, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.Status{}, err
+		return overview.Status{}, err
 	}
 	return l.status(l.View(), l.Voter.Ledger()), nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/gossip"
@@ -38,20 +39,20 @@ func (b API) leading() (*Controller, error) {
 }
 
 // Status returns the cluster's status, without the guests of self-tests.
-func (b API) Status(context.Context) (ft.Status, error) {
+func (b API) Status(context.Context) (overview.Status, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.Status{}, err
+		return overview.Status{}, err
 	}
 	v, _ := l.SharedView()
 	return l.userStatus(v, l.Voter.Ledger()), nil
 }
 
 // ReadOnlyStatus is like Status, but the result is shared with other requests, and must not be modified.
-func (b API) ReadOnlyStatus(context.Context) (ft.Status, error) {
+func (b API) ReadOnlyStatus(context.Context) (overview.Status, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.Status{}, err
+		return overview.Status{}, err
 	}
 	status, _ := l.SharedStatus()
 	return status, nil
@@ -59,7 +60,7 @@ func (b API) ReadOnlyStatus(context.Context) (ft.Status, error) {
 
 // status builds the cluster's status from a view and the ledger. The commands, the web UI, the notifications and the metrics
 // all use its result, so they cannot disagree.
-func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
+func (l *Controller) status(v ft.View, committed ledger.Ledger) overview.Status {
 	state := l.StateWithRestorePoints(committed)
 	now := time.Now()
 	v = status.Shown(now, state, v)
@@ -69,7 +70,7 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	s.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
 	s.Settled = v.Unsettled.IsZero()
 	s.Unsettled = v.Unsettled.String()
-	s.Auto = &ft.AutoStatus{Mode: l.cfg().Policy.Mode, Held: l.Newest().Auto.Held, FailbackS: state.Settings.Auto.Failback.Seconds()}
+	s.Auto = &overview.AutoStatus{Mode: l.cfg().Policy.Mode, Held: l.Newest().Auto.Held, FailbackS: state.Settings.Auto.Failback.Seconds()}
 	s.Failover = l.failoverTerms(len(v.Hosts))
 	s.DefaultReplicas = l.defaultReplicas()
 	s.DefaultKind, _ = l.kindOrDefault(ft.MechanismReplicated) // The setting was validated when the configuration was loaded.
@@ -108,9 +109,9 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 }
 
 // failoverTerms returns the settings and delays by which this leader fails over when a host is lost in a cluster of n hosts.
-func (l *Controller) failoverTerms(n int) *ft.FailoverTerms {
+func (l *Controller) failoverTerms(n int) *overview.FailoverTerms {
 	f := l.cfg().Failover
-	return &ft.FailoverTerms{
+	return &overview.FailoverTerms{
 		Mode: f.Mode, LostAfterS: gossip.LostAfter(n, f.Tolerance()).Seconds(), PromoteAfterS: f.PromoteAfter.Seconds(), Voters: l.VoterHosts(),
 		Fence: f.Mode == "auto" && l.AutoFenceCheck() != nil, RequireWatchdog: f.RequireWatchdog,
 	}
@@ -197,7 +198,7 @@ func (b API) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) (wire.
 }
 
 // publishArchiveReports adds the archives, the restores and the results of scheduled test boots to a status.
-func (l *Controller) publishArchiveReports(s *ft.Status, v *ft.View, reports ledger.ArchiveReports) {
+func (l *Controller) publishArchiveReports(s *overview.Status, v *ft.View, reports ledger.ArchiveReports) {
 	if l.cfg().Verify.BootEvery > 0 {
 		archives.PublishTestBoots(s, reports.TestBoots)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control/loop"
@@ -72,9 +73,9 @@ func worksOnlyFor(run *ft.Run, isMeant func(name string) bool) (hasWork bool) {
 }
 
 // StatusOf returns the status of the guests that an operation claims. The caller must not modify it.
-func (l *Controller) StatusOf(_ context.Context, claims ledger.Claims) (ft.Status, error) {
+func (l *Controller) StatusOf(_ context.Context, claims ledger.Claims) (overview.Status, error) {
 	if !l.Leading() {
-		return ft.Status{}, loop.ErrNotLeading
+		return overview.Status{}, loop.ErrNotLeading
 	}
 	return l.PartialStatus(claims), nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/allowedhosts"
@@ -100,7 +101,7 @@ func TestAGuestAndItsCopiesAreRestoredOnlyOnAllowedHosts(t *testing.T) {
 func TestAutomaticModeMovesAReplicaToAnAllowedHost(t *testing.T) {
 	w := restrictedTo(t, "host-b", "host-d", "host-e")
 	w.with.Auto = leader.Auto{On: true, After: time.Minute, MovesPerHour: 20}
-	if g := w.webLine(); g.Protection != ft.ProtectionLevelDegraded || g.Help.Line != "ftctl rebalance" || !strings.Contains(g.Reason, "on host-f, outside") {
+	if g := w.webLine(); g.Protection != overview.ProtectionLevelDegraded || g.Help.Line != "ftctl rebalance" || !strings.Contains(g.Reason, "on host-f, outside") {
 		t.Errorf("got %+v, want it degraded, with the host and the remedy", g)
 	}
 	for _, wait := range []time.Duration{leader.ComplianceInterval, time.Minute} {

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 )
 
@@ -67,7 +68,7 @@ func TestManualMode(t *testing.T) {
 	w.with.Auto.On = false
 	w.after(time.Hour)
 	w.want()
-	if w.state.Auto != (ft.AutoStatus{Mode: "manual"}) {
+	if w.state.Auto != (overview.AutoStatus{Mode: "manual"}) {
 		t.Errorf("auto %+v", w.state.Auto)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/events"
@@ -39,14 +40,14 @@ func (w *world) fillUpTo(host ft.HostID, mib int64) {
 // oneStart is what a guest of these tests needs in addition to its waiting replica.
 const oneStart = 1024 - reserve.OverheadMiB
 
-func (w *world) guestLines() map[string]ft.GuestStatus {
+func (w *world) guestLines() map[string]overview.GuestStatus {
 	w.state.Ledger = w.ledger
 	v := w.view()
 	s := fdmatrix.Status(v.Snapshot)
 	summary.AddCapacity(&s, v.Snapshot)
-	s.Failover = &ft.FailoverTerms{Mode: "auto", Voters: []ft.HostID{"host-a", "host-c", "host-d"}}
+	s.Failover = &overview.FailoverTerms{Mode: "auto", Voters: []ft.HostID{"host-a", "host-c", "host-d"}}
 	status.Publish(&s, w.now, w.state, &v)
-	all := map[string]ft.GuestStatus{}
+	all := map[string]overview.GuestStatus{}
 	for _, g := range s.Guests {
 		all[g.Name] = g
 	}
@@ -78,7 +79,7 @@ func TestAShortageDegradesTheLowestPriorityFirst(t *testing.T) {
 			w.fillUpTo("host-b", mib)
 			lines, degraded := w.guestLines(), ""
 			for _, name := range []string{"a", "b", "c"} {
-				if lines[name].Protection != ft.ProtectionLevelProtected {
+				if lines[name].Protection != overview.ProtectionLevelProtected {
 					degraded += name
 				}
 			}
@@ -99,11 +100,11 @@ func TestLockedMemoryCountsInFull(t *testing.T) {
 	w.policy.Reserve = ft.ReserveOneFailure
 	w.protects("locked", "host-c", "host-b", ft.StartOrder{})
 	w.fillUpTo("host-b", oneStart)
-	if got := w.guestLines()["a"]; got.Protection != ft.ProtectionLevelProtected {
+	if got := w.guestLines()["a"]; got.Protection != overview.ProtectionLevelProtected {
 		t.Errorf("beside the replica of a guest from another rack: %+v, want it protected", got)
 	}
 	w.namedInstance("locked", "host-b", ft.RoleSecondary, 3, withPeer("host-c"), viaRelay, func(g *ft.Guest) { g.Resident = true })
-	if got := w.guestLines()["a"]; got.Protection != ft.ProtectionLevelDegraded {
+	if got := w.guestLines()["a"]; got.Protection != overview.ProtectionLevelDegraded {
 		t.Errorf("beside a replica with locked memory: %+v, want it degraded", got)
 	}
 }

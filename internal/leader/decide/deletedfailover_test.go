@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/status"
 )
@@ -38,7 +39,7 @@ func (w *world) buildsAnotherWeb() {
 func (w *world) wantRevivedAlarm(text string) {
 	w.t.Helper()
 	v := w.view()
-	var s ft.Status
+	var s overview.Status
 	status.Publish(&s, w.now, leader.State{Ledger: w.ledger}, &v)
 	alarms := s.Alarms
 	if text == "" && alarms != nil || text != "" && (len(alarms) != 1 || !strings.Contains(alarms[0].Text, text)) {

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/records"
@@ -58,8 +59,8 @@ func TestFailoverAfterAChangeOfDisks(t *testing.T) {
 				if p := v.ProtectedPair("web").Protection; p.State == ft.ProtectionProtected != tt.protected || strings.Contains(p.Reason, "--force") != (tt.insist != "") {
 					t.Errorf("got %v, %q; want it protected: %v", p.State, p.Reason, tt.protected)
 				}
-				status := ft.PairStatus{Mechanism: ft.MechanismMirror, Protection: new(v.ProtectedPair("web").Protection)}
-				if impact := status.FailureImpact(true); (impact == ft.ImpactRestarts) != (tt.insist == "") {
+				status := overview.PairStatus{Mechanism: ft.MechanismMirror, Protection: new(v.ProtectedPair("web").Protection)}
+				if impact := status.FailureImpact(true); (impact == overview.ImpactRestarts) != (tt.insist == "") {
 					t.Errorf("if its host is lost: %s", impact)
 				}
 				elect(w)

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 )
 
 func TestStatusWhileTheRolesAreSwapped(t *testing.T) {
@@ -53,7 +54,7 @@ func TestStatusWhileTheRolesAreSwapped(t *testing.T) {
 			w.putInstance("host-b", ft.RoleSecondary, 3, viaRelay, withPeer("host-d"), pausedCopy)
 			w.webOn("host-b").Health.Mode = ""
 			tt.change(w)
-			if g := w.webLine(); (g.Protection == ft.ProtectionLevelProtected) != (tt.by != "") || tt.by != "" && g.Replica != tt.by {
+			if g := w.webLine(); (g.Protection == overview.ProtectionLevelProtected) != (tt.by != "") || tt.by != "" && g.Replica != tt.by {
 				t.Errorf("got %+v, want it protected by %q", g, tt.by)
 			}
 		})

@@ -5,19 +5,20 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/status"
 	"ftagent/internal/monitor/summary"
 )
 
 // webWith returns the status of a cluster and of web, which runs on host-e with a replica on host-b, after a change to the view.
-func webWith(t *testing.T, change func(*ft.View)) (*world, *ft.Status, *ft.GuestStatus) {
+func webWith(t *testing.T, change func(*ft.View)) (*world, *overview.Status, *overview.GuestStatus) {
 	w := mirrorWorld(t, leader.FailoverAuto)
 	w.state.Ledger = w.ledger
 	v := w.view()
 	change(&v)
 	s := fdmatrix.Status(v.Snapshot)
-	s.Failover = &ft.FailoverTerms{Mode: "auto", Voters: []ft.HostID{"host-a", "host-c", "host-e"}}
+	s.Failover = &overview.FailoverTerms{Mode: "auto", Voters: []ft.HostID{"host-a", "host-c", "host-e"}}
 	status.Publish(&s, w.now, w.state, &v)
 	return w, &s, summary.Find(&s, "web")[0]
 }
@@ -52,13 +53,13 @@ func TestAFrozenGuestIsCriticalAndDown(t *testing.T) {
 	_, _, web := webWith(t, func(v *ft.View) {
 		v.Host("host-e").Faults = []ft.HostFault{{Code: ft.AlarmFrozen, Guest: uuidOf("web"), Effect: ft.EffectService, Text: "web is frozen"}}
 	})
-	if !summary.Critical(web) || web.State != ft.ServiceDown || web.Reason != "web is frozen" || web.Recovery != ft.RecoveryRepair {
+	if !summary.Critical(web) || web.State != overview.ServiceDown || web.Reason != "web is frozen" || web.Recovery != overview.RecoveryRepair {
 		t.Errorf("web is %+v", web)
 	}
 }
 
 func TestAVoterThatCannotVoteDegradesTheGuestsOfTheOthers(t *testing.T) {
-	for voter, want := range map[ft.HostID]ft.Flaw{"host-a": ft.FlawHost, "host-e": "", "host-d": ""} {
+	for voter, want := range map[ft.HostID]overview.Flaw{"host-a": overview.FlawHost, "host-e": "", "host-d": ""} {
 		if _, _, web := webWith(t, func(v *ft.View) { v.Host(voter).CannotVote = true }); web.IfLost.Flaw != want {
 			t.Errorf("%s cannot vote: the flaw is %q, want %q", voter, web.IfLost.Flaw, want)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
@@ -90,13 +91,13 @@ func TestOnlyAPausedOldPrimaryLetsTheGuestStart(t *testing.T) {
 func TestStatusDoesNotPromiseAStartThatARivalPrevents(t *testing.T) {
 	w := mirrorWorld(t, leader.FailoverAuto)
 	w.primary(func(g *ft.Guest) { g.State, g.StartDue = ft.GuestShutOff, true })
-	if got := w.webLine(); got.Recovery != ft.RecoveryAutomatic {
-		t.Errorf("without a rival: got %q, want %q", got.Recovery, ft.RecoveryAutomatic)
+	if got := w.webLine(); got.Recovery != overview.RecoveryAutomatic {
+		t.Errorf("without a rival: got %q, want %q", got.Recovery, overview.RecoveryAutomatic)
 	}
 	w.putInstance("host-c", ft.RolePrimary, 3, mirrored, pausedGuest)
 	got := w.webLine()
-	if got.Recovery != ft.RecoveryBlocked {
-		t.Errorf("with a rival: got %q, want %q", got.Recovery, ft.RecoveryBlocked)
+	if got.Recovery != overview.RecoveryBlocked {
+		t.Errorf("with a rival: got %q, want %q", got.Recovery, overview.RecoveryBlocked)
 	}
 	wantText(t, "the detail", got.Detail, "it is running on host-c")
 }

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/status"
 )
@@ -29,7 +30,7 @@ func TestAnOldDefinitionIsNotShownAsTheGuest(t *testing.T) {
 		w.putInstance("host-b", ft.RolePrimary, 3, noMetadata, stopped)
 		w.hosts["host-b"].state = ft.StateSuspect
 		var at ft.HostID
-		var s ft.Status
+		var s overview.Status
 		status.Publish(&s, w.now, leader.State{Ledger: w.ledger}, new(w.view()))
 		for _, g := range s.Guests {
 			if g.Name == "web" {

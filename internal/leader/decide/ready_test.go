@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/status"
 )
@@ -143,6 +144,6 @@ func TestThePairNamesAnUnfitDeviceBeforeWhatTheReplicaLacks(t *testing.T) {
 	v := w.view()
 	s := fdmatrix.Status(v.Snapshot)
 	status.Publish(&s, w.now, w.state, &v)
-	i := slices.IndexFunc(s.Pairs, func(p ft.PairStatus) bool { return p.Name == "web" })
+	i := slices.IndexFunc(s.Pairs, func(p overview.PairStatus) bool { return p.Name == "web" })
 	wantText(t, "Reason", s.Pairs[i].Protection.Reason, "it has an NVDIMM; host-b could not start the guest")
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/status"
@@ -46,7 +47,7 @@ func (w *world) checkLevelsOfReasons(v ft.View) {
 	}
 }
 
-func concerns(c ft.Condition, g ft.GuestStatus) bool {
+func concerns(c ft.Condition, g overview.GuestStatus) bool {
 	if g.Pair != "" {
 		return c.Pair == g.Pair
 	}

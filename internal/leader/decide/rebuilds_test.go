@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/leader/status"
 )
@@ -24,7 +25,7 @@ func TestTheSmallRebuildStartsAndTheLastIsForeseen(t *testing.T) {
 		ID: w.orderID(w.ledger.Run.NewReplica("small") + 1), Phase: ft.OrderMigrating,
 		Progress: ft.Progress{TotalBytes: 1 << 30, RemainingBytes: 1 << 29, BytesPerSecond: 1 << 20},
 	})
-	want := ft.Rebuilding{Guests: 2, LeftGiB: 8.5, LeftS: 8.5*1024 + 1}
+	want := overview.Rebuilding{Guests: 2, LeftGiB: 8.5, LeftS: 8.5*1024 + 1}
 	v := w.view()
 	s := fdmatrix.Status(v.Snapshot)
 	status.Publish(&s, w.now, w.state, &v)

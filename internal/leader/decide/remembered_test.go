@@ -3,7 +3,7 @@ package decide
 import (
 	"testing"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/uptime"
 )
 
@@ -14,12 +14,12 @@ func TestAnUnprotectedGuestOfAHostThatGossipDoesNotKnow(t *testing.T) {
 		name      string
 		was       uptime.State
 		unsettled bool
-		want      ft.Service
+		want      overview.Service
 		help      string
 	}{
-		{name: "it was running", was: uptime.Unprotected, want: ft.ServiceDown, help: restore},
-		{name: "it was shut off", was: uptime.Stopped, want: ft.ServiceOff, help: restore},
-		{name: "the leader is still discovering hosts", was: uptime.Unprotected, unsettled: true, want: ft.ServiceUnknown},
+		{name: "it was running", was: uptime.Unprotected, want: overview.ServiceDown, help: restore},
+		{name: "it was shut off", was: uptime.Stopped, want: overview.ServiceOff, help: restore},
+		{name: "the leader is still discovering hosts", was: uptime.Unprotected, unsettled: true, want: overview.ServiceUnknown},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newWorld(t)

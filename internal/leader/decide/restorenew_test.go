@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -229,7 +230,7 @@ func TestACOLOGuestStaysInTheStatusWhenBothHostsAreReinstalled(t *testing.T) {
 	if ft.PairByName(w.pairs(), "web") == nil {
 		t.Fatal("the guest has vanished from the view")
 	}
-	if got := w.webLine(); got.State != ft.ServiceUnknown || got.Cause != "host-e" {
+	if got := w.webLine(); got.State != overview.ServiceUnknown || got.Cause != "host-e" {
 		t.Errorf("got the state %v with the cause %q, want unknown because of host-e", got.State, got.Cause)
 	}
 	w.unprotects()

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 func TestTheStatusFindsAGuestThatRunsInItsReplica(t *testing.T) {
@@ -14,10 +15,10 @@ func TestTheStatusFindsAGuestThatRunsInItsReplica(t *testing.T) {
 	}
 	w.namedInstance("a", "host-e", ft.RoleSecondary, 3, withPeer("host-b"), viaRelay)
 	got := w.guestLines()["a"]
-	if got.State != ft.ServiceRunning || got.Protection != ft.ProtectionLevelDegraded || got.Host != "host-b" {
+	if got.State != overview.ServiceRunning || got.Protection != overview.ProtectionLevelDegraded || got.Host != "host-b" {
 		t.Errorf("got %+v, want it running and degraded on host-b", got)
 	}
-	if want := (ft.Command{Line: "virsh shutdown a", On: "host-b"}); got.Help != want {
+	if want := (overview.Command{Line: "virsh shutdown a", On: "host-b"}); got.Help != want {
 		t.Errorf("got the command %+v, want %+v", got.Help, want)
 	}
 	wantText(t, "the advice", got.Detail, "run ftctl pause so that it does not restart from older disks, shut it down, and then run ftctl failover a --to host-b")

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/planner"
 )
@@ -175,7 +176,7 @@ func TestAutomaticModeSpreadsReplicas(t *testing.T) {
 		}
 		w.ledger.Run, w.state.AutoNext = nil, time.Time{} // that for the other pairs
 	}
-	if g := w.webLine(); g.Protection != ft.ProtectionLevelProtected || !strings.Contains(g.Reason, "could be farther apart") {
+	if g := w.webLine(); g.Protection != overview.ProtectionLevelProtected || !strings.Contains(g.Reason, "could be farther apart") {
 		t.Errorf("got %+v, want it protected, with a remark", g)
 	}
 	w.after(time.Second)

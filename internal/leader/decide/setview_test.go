@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -72,7 +73,7 @@ func (w *world) webOn(at ft.HostID) *ft.Guest {
 }
 
 // webLine returns what the status says of web.
-func (w *world) webLine() ft.GuestStatus {
+func (w *world) webLine() overview.GuestStatus {
 	w.t.Helper()
 	w.state.Ledger = w.ledger
 	v := assess.JoinSwaps(w.now, w.state, w.view())
@@ -80,10 +81,10 @@ func (w *world) webLine() ft.GuestStatus {
 		w.t.Fatal(err)
 	}
 	s := fdmatrix.Status(v.Snapshot)
-	s.Failover = &ft.FailoverTerms{Mode: "auto", Voters: []ft.HostID{"host-a", "host-c", "host-e"}}
+	s.Failover = &overview.FailoverTerms{Mode: "auto", Voters: []ft.HostID{"host-a", "host-c", "host-e"}}
 	s.Controls = &w.ledger.Controls
 	status.Publish(&s, w.now, w.state, &v)
-	return s.Guests[slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == "web" })]
+	return s.Guests[slices.IndexFunc(s.Guests, func(g overview.GuestStatus) bool { return g.Name == "web" })]
 }
 
 func (w *world) raises(code string) bool {
@@ -125,7 +126,7 @@ func TestStatusOfASet(t *testing.T) {
 			w := twoReplicas(t)
 			tt.change(w)
 			g := w.webLine()
-			if (g.Protection == ft.ProtectionLevelProtected) != (tt.by != "") || tt.by != "" && g.Replica != tt.by || g.Wanted != 2 {
+			if (g.Protection == overview.ProtectionLevelProtected) != (tt.by != "") || tt.by != "" && g.Replica != tt.by || g.Wanted != 2 {
 				t.Errorf("got %+v, want it protected by %q", g, tt.by)
 			}
 			if !strings.Contains(g.Reason, tt.reason) || tt.reason == "" && g.Reason != "" {

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/status"
 )
 
@@ -57,7 +58,7 @@ func TestAForgottenVoterCountsAsDead(t *testing.T) {
 	w.protects("web", "host-e", "host-b", ft.StartOrder{})
 	w.hosts["host-c"].state = ft.StateDead
 	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-c"})
-	if g := w.webLine(); g.IfLost.Impact != ft.ImpactNoMajority || g.Help.Line != "ftctl voters replace host-c host-d" {
+	if g := w.webLine(); g.IfLost.Impact != overview.ImpactNoMajority || g.Help.Line != "ftctl voters replace host-c host-d" {
 		t.Errorf("got %+v, want no majority without its host, and the command that replaces host-c", g)
 	}
 }
@@ -71,7 +72,7 @@ func TestAGuestThatAwaitsItsTurnIsNotBlocked(t *testing.T) {
 		w.step()
 	}
 	g := w.webLine()
-	if g.Recovery != ft.RecoveryAutomatic {
+	if g.Recovery != overview.RecoveryAutomatic {
 		t.Errorf("got the recovery %q, want it automatic", g.Recovery)
 	}
 	wantText(t, "Detail", g.Detail, "web starts after db, which is not up yet")

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 )
 
@@ -137,7 +138,7 @@ func TestAGuestWithoutAReplicaIsDownWithItsHost(t *testing.T) {
 	e.silent, e.left, e.state = true, true, ft.StateDead
 	w.after(time.Minute)
 	w.step()
-	if g := w.webLine(); g.State != ft.ServiceDown || !strings.Contains(g.Reason, "host-e, has shut down") || g.Recovery == "" {
+	if g := w.webLine(); g.State != overview.ServiceDown || !strings.Contains(g.Reason, "host-e, has shut down") || g.Recovery == "" {
 		t.Errorf("got %+v, want it down with its host", g)
 	}
 }

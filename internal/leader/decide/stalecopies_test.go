@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/records"
 	"ftagent/internal/leader/stale"
@@ -140,7 +141,7 @@ func TestAnOldReplicaIsNoLastResortForAGuestThatRunsElsewhere(t *testing.T) {
 	if v := w.view(); v.ProtectedPair("web") != nil {
 		t.Error("the old replicas form a pair, so that ftctl protect refuses the guest")
 	}
-	if got := w.webLine(); got.State != ft.ServiceRunning || got.Host != "host-c" {
+	if got := w.webLine(); got.State != overview.ServiceRunning || got.Host != "host-c" {
 		t.Errorf("got %v on %s, want the guest running on host-c", got.State, got.Host)
 	}
 }

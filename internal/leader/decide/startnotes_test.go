@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -21,11 +22,11 @@ func stoppedWorld(t *testing.T) (w *world, holder ft.LeaseHolder) {
 func TestAGuestWhoseHostIsLostJustAfterItsStart(t *testing.T) {
 	for name, tt := range map[string]struct {
 		note  ft.StartNote
-		state ft.Service
+		state overview.Service
 		force string
 	}{
-		"the start is under way": {ft.StartNote{Serial: 1}, ft.ServiceDown, "was being started"},
-		"the start has failed":   {ft.StartNote{Serial: 1, Ended: true}, ft.ServiceOff, "the guest was shut off"},
+		"the start is under way": {ft.StartNote{Serial: 1}, overview.ServiceDown, "was being started"},
+		"the start has failed":   {ft.StartNote{Serial: 1, Ended: true}, overview.ServiceOff, "the guest was shut off"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, holder := stoppedWorld(t)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/view"
 	"ftagent/internal/planner"
@@ -32,7 +33,7 @@ func TestASuspendedGuestGetsItsReplicaAfterwards(t *testing.T) {
 	if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by auto round 0: web protected on host-d") {
 		t.Errorf("%q: want it protected where its replica was", said)
 	}
-	if g := w.webLine(); g.Protection != ft.ProtectionLevelSyncing {
+	if g := w.webLine(); g.Protection != overview.ProtectionLevelSyncing {
 		t.Errorf("got %+v, want it syncing", g)
 	}
 }

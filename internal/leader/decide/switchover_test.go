@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 )
 
@@ -211,7 +212,7 @@ func TestAGuestThatWasHandedToASilentHostIsNotShownAsRunning(t *testing.T) {
 	for _, state := range []ft.HostState{ft.StateSuspect, ft.StateDead} {
 		w := beginSwitchover(t)
 		w.hosts["host-b"].state = state
-		if got := w.webLine(); got.State != ft.ServiceUnknown || got.Help.Line != "" {
+		if got := w.webLine(); got.State != overview.ServiceUnknown || got.Help.Line != "" {
 			t.Errorf("host-b is %v: got %v (%s) and the advice %q, want an unknown state and no command", state, got.State, got.Reason, got.Help.Line)
 		}
 	}

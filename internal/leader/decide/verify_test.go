@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/verify"
 )
@@ -180,7 +181,7 @@ func TestAReplicaInNewImagesIsNotVerified(t *testing.T) {
 			w.verifies(&ft.Verification{Began: w.now, Ended: w.now, Replica: "host-b", Generation: 2, DifferentBytes: tt.different})
 			w.putInstance("host-b", ft.RoleSecondary, 3, withPeer("host-e"), viaRelay, func(g *ft.Guest) { g.Pair.Replication.ImagesCreatedFor = tt.made })
 			w.want(tt.want...)
-			status := ft.PairStatus{Protection: &w.view().Protected[0].Protection}
+			status := overview.PairStatus{Protection: &w.view().Protected[0].Protection}
 			if got, want := status.Verified() != nil, tt.want == nil; got != want {
 				t.Errorf("the old result is shown: got %v, want %v", got, want)
 			}

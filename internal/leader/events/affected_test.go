@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 )
 
 func TestADeletedGuestIsNotAffectedByALoss(t *testing.T) {
@@ -22,7 +23,7 @@ func TestADeletedGuestIsNotAffectedByALoss(t *testing.T) {
 }
 
 func TestAGuestThatIsShutOffIsNotCalledProtected(t *testing.T) {
-	s := &ft.Status{Guests: []ft.GuestStatus{{Name: "db", Pair: "db", State: ft.ServiceOff, Copies: []ft.HostID{"a", "b"}}}}
+	s := &overview.Status{Guests: []overview.GuestStatus{{Name: "db", Pair: "db", State: overview.ServiceOff, Copies: []ft.HostID{"a", "b"}}}}
 	got := OfRecovery(map[string]string{"db": "db"}, &ledger.Ledger{}, s)
 	if len(got) != 1 || !got[0].Caveat || got[0].Text != "db is shut off, with all replicas complete again" {
 		t.Errorf("got %+v", got)

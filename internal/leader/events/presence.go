@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/incident"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
@@ -110,8 +111,8 @@ func hasJustFailedOver(now time.Time, f *ft.Failover, from ft.HostID) bool {
 
 // OfRecovery returns an event for each awaited guest (see incident.Awaited) that is fully protected again, or has no
 // protection any more.
-func OfRecovery(awaited map[string]string, l *ledger.Ledger, s *ft.Status) (all []ft.Event) {
-	guests := map[string]*ft.GuestStatus{}
+func OfRecovery(awaited map[string]string, l *ledger.Ledger, s *overview.Status) (all []ft.Event) {
+	guests := map[string]*overview.GuestStatus{}
 	for i := range s.Guests {
 		guests[s.Guests[i].Pair] = &s.Guests[i]
 	}
@@ -119,10 +120,10 @@ func OfRecovery(awaited map[string]string, l *ledger.Ledger, s *ft.Status) (all 
 	for _, pair := range slices.Sorted(maps.Keys(awaited)) {
 		event := ft.Event{Kind: ft.EventPair, Pair: pair}
 		switch g := guests[pair]; {
-		case g != nil && isFullyProtected(g, lost) && g.State == ft.ServiceOff:
+		case g != nil && isFullyProtected(g, lost) && g.State == overview.ServiceOff:
 			event.Milestone, event.Text = ft.MilestoneProtected, reasons.CompleteAgainWhileOff.With(g.Called()).String()
 			event.Caveat = true
-		case g != nil && isFullyProtected(g, lost) && g.Protection == ft.ProtectionLevelDegraded:
+		case g != nil && isFullyProtected(g, lost) && g.Protection == overview.ProtectionLevelDegraded:
 			event.Milestone, event.Text = ft.MilestoneProtected, reasons.CompleteAgainButDegraded.With(g.Called()).String()
 		case g != nil && isFullyProtected(g, lost):
 			event.Milestone, event.Text = ft.MilestoneProtected, reasons.ProtectedAgain.With(g.Called()).String()
@@ -137,12 +138,12 @@ func OfRecovery(awaited map[string]string, l *ledger.Ledger, s *ft.Status) (all 
 }
 
 // isFullyProtected reports whether a guest has all of the replicas that it should have, none of which is on a lost host.
-func isFullyProtected(g *ft.GuestStatus, lost map[ft.HostID]bool) bool {
+func isFullyProtected(g *overview.GuestStatus, lost map[ft.HostID]bool) bool {
 	var copies []ft.HostID
 	switch {
-	case g.State == ft.ServiceOff:
+	case g.State == overview.ServiceOff:
 		copies = slices.Clone(g.Copies)
-	case !g.IsReplicated() && g.Protection != ft.ProtectionLevelStandbyOnly:
+	case !g.IsReplicated() && g.Protection != overview.ProtectionLevelStandbyOnly:
 	case len(g.Replicas) == 0:
 		copies = []ft.HostID{g.Host, g.Replica}
 	default:

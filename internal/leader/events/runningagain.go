@@ -2,6 +2,7 @@ package events
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 )
 
@@ -26,15 +27,15 @@ func DownWithoutProtection(events []ft.Event) map[string]bool {
 }
 
 // OfRunningAgain returns an event for each guest that the event log shows as down without protection, and that is running.
-func OfRunningAgain(events []ft.Event, s *ft.Status) (all []ft.Event) {
+func OfRunningAgain(events []ft.Event, s *overview.Status) (all []ft.Event) {
 	down, lost := DownWithoutProtection(events), KnownAsLost(events)
 	isDown := map[string]bool{} // Another guest may have the same name.
 	for i := range s.Guests {
 		g := &s.Guests[i]
-		isDown[g.Name] = isDown[g.Name] || g.State == ft.ServiceDown || lost[g.Host]
+		isDown[g.Name] = isDown[g.Name] || g.State == overview.ServiceDown || lost[g.Host]
 	}
 	for i := range s.Guests {
-		if g := &s.Guests[i]; down[g.Name] && g.State == ft.ServiceRunning && !isDown[g.Name] {
+		if g := &s.Guests[i]; down[g.Name] && g.State == overview.ServiceRunning && !isDown[g.Name] {
 			text := reasons.RunningAgain.With(g.Name, g.Host).String()
 			all = append(all, ft.Event{Kind: ft.EventPair, Guest: g.Name, Host: g.Host, Milestone: ft.MilestoneRunning, Text: text})
 		}

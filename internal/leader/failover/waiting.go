@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -64,7 +65,7 @@ func (d *Driver) recordWaiting(a *assess.Assessment, verdict assess.Verdict) {
 	if reported.StateOf(d.View, h) != ft.StateDead || alreadyRecorded || a.CheckTarget() != nil {
 		return
 	}
-	if status, _ := a.FailoverRecovery(verdict); status.Recovery != ft.RecoveryAutomatic {
+	if status, _ := a.FailoverRecovery(verdict); status.Recovery != overview.RecoveryAutomatic {
 		d.State.Waiting = append(d.State.Waiting, leader.Waiting{Host: h, Text: reasons.NotBeingFailedOver.With(h, d.View.Snapshot.Called(a.PairName()), verdict.WhyUnsafe())})
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
@@ -39,12 +40,12 @@ func NewPlanner(r *round.Round) *Planner {
 // every time.
 func (pl *Planner) StartAutomaticPlan() {
 	auto := pl.State.Settings.Auto
-	pl.State.Auto = ft.AutoStatus{Mode: "manual"}
+	pl.State.Auto = overview.AutoStatus{Mode: "manual"}
 	if !auto.On {
 		return
 	}
 	budget := pl.remainingMoveBudget()
-	pl.State.Auto = ft.AutoStatus{Mode: "auto", Held: pl.whyNoAutomaticPlan().String()}
+	pl.State.Auto = overview.AutoStatus{Mode: "auto", Held: pl.whyNoAutomaticPlan().String()}
 	if pl.State.Auto.Held != "" {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/archives"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -15,22 +16,22 @@ func TestTheCatalogMarksOnlyGuestsThatWereStoppedIndividually(t *testing.T) {
 	shutOff := ft.LastKnownGuest{Stopped: ft.StopShutOff}
 	for _, test := range []struct {
 		name     string
-		state    ft.Service
+		state    overview.Service
 		record   ft.FailoverRecord
 		restores []ft.RestoreProgress
 		want     bool
 	}{
-		{name: "running", state: ft.ServiceRunning},
-		{name: "shut down", state: ft.ServiceOff, record: ft.FailoverRecord{LastKnown: shutOff}, want: true},
-		{name: "by stop --all", state: ft.ServiceOff, record: ft.FailoverRecord{LastKnown: shutOff, StoppedWithAll: true}},
-		{name: "with its host", state: ft.ServiceOff, record: ft.FailoverRecord{LastKnown: ft.LastKnownGuest{Stopped: ft.StopShutOff, StoppedWithHost: true}}},
-		{name: "paused on a lost host", state: ft.ServiceOff, record: ft.FailoverRecord{LastKnown: ft.LastKnownGuest{Stopped: ft.StopPaused}}},
-		{name: "crashed", state: ft.ServiceDown, record: ft.FailoverRecord{LastKnown: ft.LastKnownGuest{Stopped: ft.StopCrashed}}},
-		{name: "by a rollback", state: ft.ServiceOff, record: ft.FailoverRecord{LastKnown: shutOff}, restores: []ft.RestoreProgress{{UUID: "1", Stage: ft.RestoreSaving}}},
-		{name: "after a rollback", state: ft.ServiceOff, record: ft.FailoverRecord{LastKnown: shutOff}, restores: []ft.RestoreProgress{{UUID: "1", Stage: ft.RestoreDone}}, want: true},
+		{name: "running", state: overview.ServiceRunning},
+		{name: "shut down", state: overview.ServiceOff, record: ft.FailoverRecord{LastKnown: shutOff}, want: true},
+		{name: "by stop --all", state: overview.ServiceOff, record: ft.FailoverRecord{LastKnown: shutOff, StoppedWithAll: true}},
+		{name: "with its host", state: overview.ServiceOff, record: ft.FailoverRecord{LastKnown: ft.LastKnownGuest{Stopped: ft.StopShutOff, StoppedWithHost: true}}},
+		{name: "paused on a lost host", state: overview.ServiceOff, record: ft.FailoverRecord{LastKnown: ft.LastKnownGuest{Stopped: ft.StopPaused}}},
+		{name: "crashed", state: overview.ServiceDown, record: ft.FailoverRecord{LastKnown: ft.LastKnownGuest{Stopped: ft.StopCrashed}}},
+		{name: "by a rollback", state: overview.ServiceOff, record: ft.FailoverRecord{LastKnown: shutOff}, restores: []ft.RestoreProgress{{UUID: "1", Stage: ft.RestoreSaving}}},
+		{name: "after a rollback", state: overview.ServiceOff, record: ft.FailoverRecord{LastKnown: shutOff}, restores: []ft.RestoreProgress{{UUID: "1", Stage: ft.RestoreDone}}, want: true},
 	} {
 		test.record.Pair = "db"
-		status := ft.Status{Guests: []ft.GuestStatus{{Name: "db", Pair: "db", UUID: "1", Kind: "mirror", State: test.state}}, Restores: test.restores}
+		status := overview.Status{Guests: []overview.GuestStatus{{Name: "db", Pair: "db", UUID: "1", Kind: "mirror", State: test.state}}, Restores: test.restores}
 		view := ft.View{Protected: []ft.PairView{{Pair: "db"}}}
 		catalog := archives.Catalog(&status, &view, &ledger.Ledger{FailoverRecords: []ft.FailoverRecord{test.record}}, ft.OpenedGuests{All: true})
 		if len(catalog.Guests) != 1 || catalog.Guests[0].Stopped != test.want {

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
@@ -35,7 +36,7 @@ func checkKeepsMembers(host *ft.HostView, r wire.RestoreRequest) error {
 
 // PublishInterruptedRestores raises an alarm for each joint restore that keeps guests off although no operation is working on it,
 // and advises the command that completes it.
-func PublishInterruptedRestores(s *ft.Status, l *ledger.Ledger) {
+func PublishInterruptedRestores(s *overview.Status, l *ledger.Ledger) {
 	var commands []string
 	for _, r := range s.Restores {
 		claimsGuest := func(t ledger.Task) bool { return t.Running() && slices.Contains(t.Claims.Guests, r.UUID) }
@@ -43,17 +44,17 @@ func PublishInterruptedRestores(s *ft.Status, l *ledger.Ledger) {
 		if !r.AwaitsMembers() || isWorking || slices.ContainsFunc(l.Tasks, claimsGuest) {
 			continue
 		}
-		i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.UUID == r.UUID })
+		i := slices.IndexFunc(s.Guests, func(g overview.GuestStatus) bool { return g.UUID == r.UUID })
 		command := repeatCommand(s, l, r)
 		if i >= 0 && !r.New && s.Guests[i].Host != r.Host { // The guest has left this copy behind.
 			continue
 		}
 		if i >= 0 {
 			s.Guests[i].SetReason(reasons.AwaitsRestoredMembers.With())
-			s.Guests[i].Help = ft.Command{Line: command}
+			s.Guests[i].Help = overview.Command{Line: command}
 		}
-		if i >= 0 && s.Guests[i].State == ft.ServiceDown {
-			s.Guests[i].SetRecovery(ft.RecoveryStatus{Recovery: ft.RecoveryRepair}, reasons.RestoreInterrupted.With())
+		if i >= 0 && s.Guests[i].State == overview.ServiceDown {
+			s.Guests[i].SetRecovery(overview.RecoveryStatus{Recovery: overview.RecoveryRepair}, reasons.RestoreInterrupted.With())
 		}
 		if !slices.Contains(commands, command) {
 			commands = append(commands, command)
@@ -64,7 +65,7 @@ func PublishInterruptedRestores(s *ft.Status, l *ledger.Ledger) {
 }
 
 // repeatCommand returns the command that completes a joint restore. It names a member by its UUID if the cluster knows no name.
-func repeatCommand(s *ft.Status, l *ledger.Ledger, r ft.RestoreProgress) string {
+func repeatCommand(s *overview.Status, l *ledger.Ledger, r ft.RestoreProgress) string {
 	names := map[string]string{}
 	for _, open := range s.Restores {
 		names[open.UUID] = open.Guest

@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 )
 
 func TestTheCommandThatCompletesAJointRestore(t *testing.T) {
@@ -14,7 +15,7 @@ func TestTheCommandThatCompletesAJointRestore(t *testing.T) {
 		"web":  "ftctl restore db web --in-place",
 		"-web": "ftctl restore --in-place -- -web db",
 	} {
-		s := &ft.Status{Guests: []ft.GuestStatus{{UUID: "uuid-1", Name: name}, {UUID: "uuid-2", Name: "db"}}}
+		s := &overview.Status{Guests: []overview.GuestStatus{{UUID: "uuid-1", Name: name}, {UUID: "uuid-2", Name: "db"}}}
 		if got := repeatCommand(s, &ledger.Ledger{}, restore); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

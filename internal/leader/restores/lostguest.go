@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/uptime"
@@ -190,8 +191,8 @@ func (s CopySurvey) restoresInPlace() bool {
 }
 
 // Describe returns the survey's result for the status.
-func (s CopySurvey) Describe() *ft.LostGuest {
-	lost := &ft.LostGuest{InPlace: s.restoresInPlace(), Unconfirmed: s.unconfirmed}
+func (s CopySurvey) Describe() *overview.LostGuest {
+	lost := &overview.LostGuest{InPlace: s.restoresInPlace(), Unconfirmed: s.unconfirmed}
 	for _, domain := range s.unusable {
 		if domain.HoldsNoData() {
 			lost.Empty = append(lost.Empty, domain.Host.Host)
@@ -223,7 +224,7 @@ func (s CopySurvey) LosslessAdvice() ft.Reason {
 
 // RestoreLoss describes what a restore from the guest's newest restore point would lose. It returns no reason if no
 // archive is known to have a restore point.
-func (c *Checker) RestoreLoss(guest *ft.GuestStatus) ft.Reason {
+func (c *Checker) RestoreLoss(guest *overview.GuestStatus) ft.Reason {
 	if newest := c.newestPoint(guest.UUID); !newest.Last.IsZero() {
 		age := summary.PointAge(max(int64(c.Now.Sub(newest.Last).Seconds()), 0))
 		return reasons.OnlyRestorePointLeft.With(age)
@@ -237,7 +238,7 @@ func (c *Checker) RestoreLoss(guest *ft.GuestStatus) ft.Reason {
 }
 
 // RestoreCommand returns the ftctl restore command that recovers a lost guest.
-func (c *Checker) RestoreCommand(guest *ft.GuestStatus) string {
+func (c *Checker) RestoreCommand(guest *overview.GuestStatus) string {
 	flags := " --in-place"
 	if !assess.WhyNoAutomaticStart(&c.State.Ledger, guest.UUID).IsZero() {
 		flags = " --home"

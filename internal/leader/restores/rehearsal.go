@@ -5,19 +5,20 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/reported"
 )
 
 // RehearsedGuests returns the guests of the rehearsals on the hosts that are not dead, sorted by name.
-func RehearsedGuests(v *ft.View) (all []ft.RehearsedGuest) {
+func RehearsedGuests(v *ft.View) (all []overview.RehearsedGuest) {
 	for s := range reported.AllDomains(v) {
 		if s.Guest.IsRehearsed() && s.Host.State != ft.StateDead {
-			all = append(all, ft.RehearsedGuest{Name: s.Guest.Name, UUID: s.Guest.UUID, Host: s.Host.Host, Running: s.Guest.State.Active()})
+			all = append(all, overview.RehearsedGuest{Name: s.Guest.Name, UUID: s.Guest.UUID, Host: s.Host.Host, Running: s.Guest.State.Active()})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b ft.RehearsedGuest) int { return text.CompareNatural(a.Name, b.Name) })
+	slices.SortStableFunc(all, func(a, b overview.RehearsedGuest) int { return text.CompareNatural(a.Name, b.Name) })
 	return all
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
@@ -148,12 +149,12 @@ func rollbackFault(r ft.RestoreProgress) error {
 
 // PublishRestores adds the restores that the hosts report to a status. It replaces the usual advice for these guests, so that
 // no operator is led to start a guest during its restore.
-func PublishRestores(s *ft.Status, all []ft.RestoreProgress) {
+func PublishRestores(s *overview.Status, all []ft.RestoreProgress) {
 	s.Restores = slices.SortedStableFunc(slices.Values(all), func(a, b ft.RestoreProgress) int {
 		return text.CompareNatural(a.Guest+" "+string(a.Host), b.Guest+" "+string(b.Host))
 	})
 	for _, r := range s.Restores {
-		if i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.UUID == r.UUID && g.Host == r.Host }); i >= 0 && r.IsFinishing() {
+		if i := slices.IndexFunc(s.Guests, func(g overview.GuestStatus) bool { return g.UUID == r.UUID && g.Host == r.Host }); i >= 0 && r.IsFinishing() {
 			describeRestore(&s.Guests[i], r)
 		}
 		if r.Mixed && r.Error != "" { // Mixed: the disks are partly overwritten
@@ -164,15 +165,15 @@ func PublishRestores(s *ft.Status, all []ft.RestoreProgress) {
 }
 
 // describeRestore names a restore in the status of its guest. A lack of voters has nothing to do with the restore, so its remedy stays.
-func describeRestore(guest *ft.GuestStatus, r ft.RestoreProgress) {
+func describeRestore(guest *overview.GuestStatus, r ft.RestoreProgress) {
 	reason := reasons.BeingRestored.With(r.Source.Archive)
-	if guest.State == ft.ServiceRunning && guest.IfLost.Impact == ft.ImpactNoMajority {
+	if guest.State == overview.ServiceRunning && guest.IfLost.Impact == overview.ImpactNoMajority {
 		guest.SetReason(ft.JoinReasons("; ", reason, guest.Explanation.Reason))
 		return
 	}
 	guest.SetReason(reason)
-	guest.Help = ft.Command{}
-	if guest.State == ft.ServiceDown {
-		guest.SetRecovery(ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic}, reasons.StartsAfterRestore.With())
+	guest.Help = overview.Command{}
+	if guest.State == overview.ServiceDown {
+		guest.SetRecovery(overview.RecoveryStatus{Recovery: overview.RecoveryAutomatic}, reasons.StartsAfterRestore.With())
 	}
 }

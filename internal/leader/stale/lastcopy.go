@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
@@ -13,7 +14,7 @@ import (
 // instead of how to delete it.
 
 // describeLastCopy completes the status of a stale copy if no host that responds has a current copy of its guest.
-func (sv *Survey) describeLastCopy(s reported.StaleCopy, status *ft.StaleCopy) {
+func (sv *Survey) describeLastCopy(s reported.StaleCopy, status *overview.StaleCopy) {
 	primary := sv.Index().CurrentPrimary(s.Ownership)
 	if !hasData(s.Instance) || reported.IsReporting(primary.Host) && hasData(primary) {
 		return
@@ -40,10 +41,10 @@ func (sv *Survey) describeLastCopy(s reported.StaleCopy, status *ft.StaleCopy) {
 	case a.PairInView() != nil && a.Record().UUID == s.Guest.UUID && a.IsLastResort(s.Instance):
 		status.Recover.Line = reasons.FailOverToCopy.With(a.PairInView().Called()).String()
 	case s.StoredState() == ft.FormerPrimary:
-		status.Recover = ft.Command{Line: reasons.FreeAndStartCopy.With(name).String(), On: s.Host.Host}
+		status.Recover = overview.Command{Line: reasons.FreeAndStartCopy.With(name).String(), On: s.Host.Host}
 	default:
 		status.Reason += "; " + reasons.CopyCannotBeStarted.With().String()
-		status.Recover = ft.Command{Line: reasons.ListCopyImages.With(name).String(), On: s.Host.Host}
+		status.Recover = overview.Command{Line: reasons.ListCopyImages.With(name).String(), On: s.Host.Host}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
@@ -101,7 +102,7 @@ func (sv *Survey) isPlanned(pair string) bool {
 
 // Discard returns the stale copy of a guest on a host, and the request that removes it. It returns an error if the host has no
 // stale copy of the guest, so that a copy in use is never removed.
-func Discard(l *ledger.Ledger, v *ft.View, r wire.DiscardRequest) (ft.StaleCopy, leader.InstanceRequest, error) {
+func Discard(l *ledger.Ledger, v *ft.View, r wire.DiscardRequest) (overview.StaleCopy, leader.InstanceRequest, error) {
 	d := NewSurvey(assess.OfLedger(l, v))
 	for _, s := range d.staleCopies() {
 		if s.Guest.UUID != r.UUID || s.Host.Host != r.Host {

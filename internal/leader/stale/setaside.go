@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
@@ -34,7 +35,7 @@ func (r *Remover) SetAsideFor(m ft.Move) (mustWait bool) {
 }
 
 // listSetAside describes the copies that the hosts have set aside.
-func listSetAside(v *ft.View) (all []ft.StaleCopy) {
+func listSetAside(v *ft.View) (all []overview.StaleCopy) {
 	for i := range v.Hosts {
 		if host := &v.Hosts[i]; reported.IsReporting(host) {
 			for _, c := range host.SetAside {
@@ -45,21 +46,21 @@ func listSetAside(v *ft.View) (all []ft.StaleCopy) {
 	return all
 }
 
-func describeSetAside(host ft.HostID, c ft.SetAsideCopy) ft.StaleCopy {
-	return ft.StaleCopy{
+func describeSetAside(host ft.HostID, c ft.SetAsideCopy) overview.StaleCopy {
+	return overview.StaleCopy{
 		Name: c.Name, UUID: c.UUID, Host: host, Kind: c.Kind, DataGiB: c.DataGiB, Kept: true, Unique: true,
 		Reason: reasons.CopySetAside.With(strings.Join(c.Images, ", ")).String(),
-		Help:   ft.Command{Line: reasons.DiscardCopy.With(c.Name, host).String()},
+		Help:   overview.Command{Line: reasons.DiscardCopy.With(c.Name, host).String()},
 	}
 }
 
 // discardSetAside is like Discard, for a copy that was set aside.
-func discardSetAside(v *ft.View, r wire.DiscardRequest) (ft.StaleCopy, leader.InstanceRequest, error) {
+func discardSetAside(v *ft.View, r wire.DiscardRequest) (overview.StaleCopy, leader.InstanceRequest, error) {
 	all := listSetAside(v)
-	i := slices.IndexFunc(all, func(c ft.StaleCopy) bool { return c.UUID == r.UUID && c.Host == r.Host })
+	i := slices.IndexFunc(all, func(c overview.StaleCopy) bool { return c.UUID == r.UUID && c.Host == r.Host })
 	switch {
 	case i < 0:
-		return ft.StaleCopy{}, leader.InstanceRequest{}, reasons.NoSuchStaleCopy.With(strconv.Quote(string(r.Host)), strconv.Quote(r.UUID)).Fault(ft.FaultRefused)
+		return overview.StaleCopy{}, leader.InstanceRequest{}, reasons.NoSuchStaleCopy.With(strconv.Quote(string(r.Host)), strconv.Quote(r.UUID)).Fault(ft.FaultRefused)
 	case r.OnlySafe:
 		return all[i], leader.InstanceRequest{}, &ft.Fault{Code: ft.FaultRefused, Text: all[i].Reason}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/assess"
@@ -221,23 +222,25 @@ func (sv *Survey) isSeenOrdinary(record ownership.Guest) bool {
 	return false
 }
 
-// List returns the value for ft.Status.StaleCopies.
-func (sv *Survey) List() (all []ft.StaleCopy) {
+// List returns the value for overview.Status.StaleCopies.
+func (sv *Survey) List() (all []overview.StaleCopy) {
 	for _, s := range sv.staleCopies() {
 		all = append(all, sv.describeStaleCopy(s))
 	}
 	all = append(all, listSetAside(sv.View)...)
-	slices.SortFunc(all, func(a, b ft.StaleCopy) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Host, b.Host)) })
+	slices.SortFunc(all, func(a, b overview.StaleCopy) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Host, b.Host))
+	})
 	return all
 }
 
-func (sv *Survey) describeStaleCopy(s reported.StaleCopy) ft.StaleCopy {
+func (sv *Survey) describeStaleCopy(s reported.StaleCopy) overview.StaleCopy {
 	outcome := sv.DisposalOf(s)
-	status := ft.StaleCopy{
+	status := overview.StaleCopy{
 		Name: s.Guest.Name, UUID: s.Guest.UUID, Host: s.Host.Host, Kind: ft.StaleReplica, DataGiB: s.DataGiB(),
 		Kept: outcome.needsOperator(), Safe: sv.IsSafeToDelete(s, outcome), AwaitsFailback: outcome == awaitFailback,
 		Reason: sv.ReasonFor(s, outcome).String(), Snapshots: s.HasSnapshots(),
-		Help:   ft.Command{Line: reasons.DiscardCopy.With(s.Guest.Name, s.Host.Host).String()},
+		Help:   overview.Command{Line: reasons.DiscardCopy.With(s.Guest.Name, s.Host.Host).String()},
 		Unique: s.MayBeUnique(&sv.State.Ledger),
 	}
 	if !status.Safe {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 )
@@ -11,7 +12,7 @@ import (
 // Publish adds to a published status the data that ftctl start needs to start several guests in order. For each guest
 // that another guest must start after, the status says whether it is still booting, or is expected to start without an
 // operator. startslots.go defines the stages.
-func Publish(s *ft.Status, now time.Time, state leader.State, v *ft.View) {
+func Publish(s *overview.Status, now time.Time, state leader.State, v *ft.View) {
 	awaited := map[string]bool{}
 	for _, order := range assess.StartOrders(state.Ledger.FailoverRecords) {
 		for _, pair := range order.After {
@@ -29,7 +30,7 @@ func Publish(s *ft.Status, now time.Time, state leader.State, v *ft.View) {
 			continue
 		}
 		stage, _ := stageOf(d, guest.Pair)
-		if guest.State == ft.ServiceRunning {
+		if guest.State == overview.ServiceRunning {
 			guest.Booting = stage == stageBooting || stage == stageDue
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
 )
@@ -16,8 +17,8 @@ import (
 type statusBuilder struct {
 	*publisher
 	assessment  *assess.Assessment
-	guestStatus ft.GuestStatus
-	pairStatus  *ft.PairStatus
+	guestStatus overview.GuestStatus
+	pairStatus  *overview.PairStatus
 	protection  ft.PairProtection // the zero value for a replicated pair, and in a status that is built from a snapshot
 	domain      reported.Instance // the domain that runs the guest, or that should run it
 	replica     reported.Instance // the secondary that the pair's status shows
@@ -26,28 +27,28 @@ type statusBuilder struct {
 }
 
 // statusOfPair completes the status of a pair, and returns the status of its guest.
-func (b *publisher) statusOfPair(pair *ft.PairStatus) ft.GuestStatus {
+func (b *publisher) statusOfPair(pair *overview.PairStatus) overview.GuestStatus {
 	c := &statusBuilder{publisher: b, assessment: b.cluster.Assess(pair.Name), pairStatus: pair, domain: reported.None, replica: reported.None}
-	c.guestStatus = ft.GuestStatus{Name: pair.Name, Pair: pair.Name, Kind: pair.Mechanism.String(), State: ft.ServiceRunning, Protection: ft.ProtectionLevelDegraded}
+	c.guestStatus = overview.GuestStatus{Name: pair.Name, Pair: pair.Name, Kind: pair.Mechanism.String(), State: overview.ServiceRunning, Protection: overview.ProtectionLevelDegraded}
 	c.locate()
 	c.recordReplication()
 	c.recordAddressHooks()
 	c.findState()
 	c.applyServiceFaults()
 	switch c.guestStatus.State {
-	case ft.ServiceRunning:
+	case overview.ServiceRunning:
 		c.guestStatus.Method = c.domain.Health().Method
 		c.findProtection()
-		if c.guestStatus.Protection == ft.ProtectionLevelDegraded {
+		if c.guestStatus.Protection == overview.ProtectionLevelDegraded {
 			c.findRemedy()
 			c.guestStatus.Since = c.degradedSince()
 		}
 		c.recordUnderWay()
-	case ft.ServiceDown:
+	case overview.ServiceDown:
 		c.findRecovery()
-	case ft.ServiceOff:
+	case overview.ServiceOff:
 		c.findOutdating()
-	case ft.ServicePaused, ft.ServiceUnknown:
+	case overview.ServicePaused, overview.ServiceUnknown:
 	}
 	c.findLastResort()
 	c.recordLoss(&c.guestStatus)
@@ -159,16 +160,16 @@ func (c *statusBuilder) recordReplication() {
 // only where the instances run.
 func (c *statusBuilder) correctPair() {
 	guest, pair := &c.guestStatus, c.pairStatus
-	if guest.State == ft.ServiceDown || guest.State.Rests() {
+	if guest.State == overview.ServiceDown || guest.State.Rests() {
 		pair.Stopped = guest.State
 	}
 	if pair.Protection == nil {
 		return
 	}
-	if pair.Primary == nil || pair.Status == ft.PairUnprotected && guest.Protection == ft.ProtectionLevelSyncing {
+	if pair.Primary == nil || pair.Status == ft.PairUnprotected && guest.Protection == overview.ProtectionLevelSyncing {
 		pair.Reason, pair.Short = guest.Reason, nil
 	}
-	hostIsUnreachable := guest.State != ft.ServiceRunning && c.stateOf(guest.Host) != ft.StateAlive
+	hostIsUnreachable := guest.State != overview.ServiceRunning && c.stateOf(guest.Host) != ft.StateAlive
 	if pair.Status == ft.PairCompliant && hostIsUnreachable {
 		pair.Status = ft.PairUnknown
 		c.status.Summary.Compliant--

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 )
 
@@ -15,17 +16,17 @@ func (c *statusBuilder) describeBreakdown() {
 	record := c.assessment.Record()
 	isSwitching := record.FailoverInProgress() && record.Failover.Kind() == ft.FailoverSwitchover
 	if domain.Breakdown == ft.BreakdownHang && isSwitching {
-		guest.Recovery = ft.RecoveryAutomatic
+		guest.Recovery = overview.RecoveryAutomatic
 		guest.SetDetail(reasons.SwitchoverToBeAbandoned.With()) // The guest's host refuses the next request.
 		return
 	}
 	obstacle := c.assessment.CheckTermination()
 	if obstacle == nil {
-		guest.Recovery = ft.RecoveryAutomatic
+		guest.Recovery = overview.RecoveryAutomatic
 		guest.SetDetail(reasons.BootsFromReplicaSoon.With())
 		return
 	}
-	guest.Recovery = ft.RecoveryRepair
+	guest.Recovery = overview.RecoveryRepair
 	guest.SetDetail(reasons.NotRestarted.With(obstacle))
 	code, remedy := ft.AlarmHung, reasons.RepairHostOrRestart.With(guest.Name)
 	switch {
@@ -39,7 +40,7 @@ func (c *statusBuilder) describeBreakdown() {
 	case domain.Breakdown == ft.BreakdownHangInJob:
 		remedy = reasons.RestartIfJobStalls.With(guest.Name)
 	}
-	guest.Help = cmp.Or(guest.Help, ft.Command{Line: commandOf(remedy)})
+	guest.Help = cmp.Or(guest.Help, overview.Command{Line: commandOf(remedy)})
 	alarm := reasons.BreakdownNeedsOperator.With(guest.Name, guest.Explanation.Reason, obstacle, remedy)
 	c.breakdownAlarms = append(c.breakdownAlarms, ft.Alarm{Code: code, Host: guest.Host, Pair: guest.Pair, Text: alarm.String()})
 }

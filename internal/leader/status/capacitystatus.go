@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/leader/allowedhosts"
@@ -29,7 +30,7 @@ func (c *statusBuilder) judgeCapacity() finding {
 	if slices.ContainsFunc(c.protection.Replicas, hasCapacity) { // only a guest with a replica set lists its replicas
 		return f
 	}
-	f.flaw = ft.FlawCapacity
+	f.flaw = overview.FlawCapacity
 	isShared := c.cluster.View.Snapshot.Policy.Reserve == ft.ReserveOneFailure
 	switch other := c.hostWithCapacity(); {
 	case other == "":

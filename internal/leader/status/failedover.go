@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/hostloss"
 	"ftagent/internal/leader/reported"
@@ -13,7 +14,7 @@ import (
 // on it. A guest's host sends heartbeats to the hosts of its replicas, and reports to the leader.
 
 // lastFailover returns the failover that has brought the guest to its host, or nil.
-func (c *statusBuilder) lastFailover() *ft.FailedOver {
+func (c *statusBuilder) lastFailover() *overview.FailedOver {
 	f := c.assessment.Record().Failover
 	if f == nil || f.Phase != ft.FailoverDone {
 		return nil
@@ -21,7 +22,7 @@ func (c *statusBuilder) lastFailover() *ft.FailedOver {
 	if f.Kind().Planned() || f.To != c.guestStatus.Host {
 		return nil
 	}
-	result := &ft.FailedOver{From: f.From, At: f.Ended, Outdated: f.OutdatedGeneration > 0 && !f.Restore, Restored: f.Restore}
+	result := &overview.FailedOver{From: f.From, At: f.Ended, Outdated: f.OutdatedGeneration > 0 && !f.Restore, Restored: f.Restore}
 	lastAliveAt := leader.LaterOf(hostloss.LastReportOf(c.cluster, f.From), c.cluster.State.LastHeartbeats[f.From])
 	if lastAliveAt.After(f.Ended) {
 		result.HostReturned = true

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
@@ -13,14 +14,14 @@ import (
 // applyServiceFaults marks a running guest as down if its host knows that it does not serve.
 func (c *statusBuilder) applyServiceFaults() {
 	guest := &c.guestStatus
-	if guest.State != ft.ServiceRunning || !c.domain.IsReported() || !c.domain.HostIsAlive() {
+	if guest.State != overview.ServiceRunning || !c.domain.IsReported() || !c.domain.HostIsAlive() {
 		return
 	}
 	for _, fault := range c.domain.Host.Faults {
 		if fault.Effect == ft.EffectService && fault.Concerns(guest.UUID) {
-			guest.State = ft.ServiceDown
+			guest.State = overview.ServiceDown
 			guest.SetReason(reasons.HostFaultStopsGuest.With(fault.Text))
-			guest.Recovery = ft.RecoveryRepair
+			guest.Recovery = overview.RecoveryRepair
 			guest.SetDetail(ft.Verbatim(fault.Remedy))
 			return
 		}

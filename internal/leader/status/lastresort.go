@@ -2,6 +2,7 @@ package status
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 )
@@ -14,7 +15,7 @@ import (
 // if the guest's host is dead and the only other copy is a paused old primary.
 func (c *statusBuilder) findLastResort() {
 	guest, a := &c.guestStatus, c.assessment
-	if guest.State == ft.ServiceRunning || guest.State == ft.ServicePaused || !c.pairStatus.Mechanism.Has(ft.DiskReplica) {
+	if guest.State == overview.ServiceRunning || guest.State == overview.ServicePaused || !c.pairStatus.Mechanism.Has(ft.DiskReplica) {
 		return
 	}
 	if a.Record().FailoverInProgress() {
@@ -32,11 +33,11 @@ func (c *statusBuilder) findLastResort() {
 	if !a.PrimaryHostHasNoImages() {
 		return
 	}
-	if guest.State == ft.ServiceUnknown {
-		guest.State = ft.ServiceDown
+	if guest.State == overview.ServiceUnknown {
+		guest.State = overview.ServiceDown
 	}
 	guest.SetRecovery(a.Recovery())
-	guest.Help = ft.Command{} // summary.Fill adds the failover
+	guest.Help = overview.Command{} // summary.Fill adds the failover
 }
 
 // findPausedCopy advises destroying the process of a paused old primary, so that its disks can be used as a last resort. Its
@@ -46,7 +47,7 @@ func (c *statusBuilder) findPausedCopy() {
 	switch host := c.assessment.PrimaryHost(); {
 	case c.assessment.PrimaryHostHasNoImages():
 		lossless = reasons.ProvideImages.With(host)
-	case host != "" && c.isHostLost(host) && c.guestStatus.State != ft.ServiceUnknown:
+	case host != "" && c.isHostLost(host) && c.guestStatus.State != overview.ServiceUnknown:
 		lossless = reasons.BringHostBack.With(host)
 	default:
 		return
@@ -57,10 +58,10 @@ func (c *statusBuilder) findPausedCopy() {
 		if !reported.IsPausedPrimary(old.Guest) || !old.StaleIn(c.assessment.Record().Ownership) || !c.assessment.IsLastResort(onceDestroyed) {
 			continue
 		}
-		if c.guestStatus.State == ft.ServiceUnknown {
-			c.guestStatus.State = ft.ServiceDown
+		if c.guestStatus.State == overview.ServiceUnknown {
+			c.guestStatus.State = overview.ServiceDown
 		}
-		c.guestStatus.SetRecovery(ft.RecoveryStatus{Recovery: ft.RecoveryRepair}, reasons.UsePausedCopy.With(lossless, old.Host.Host))
+		c.guestStatus.SetRecovery(overview.RecoveryStatus{Recovery: overview.RecoveryRepair}, reasons.UsePausedCopy.With(lossless, old.Host.Host))
 		c.guestStatus.Help = virsh("destroy", old)
 		return
 	}
@@ -76,6 +77,6 @@ func (c *statusBuilder) findEmptyTarget(f ft.Failover) {
 	if c.assessment.NewestOutdated() == nil {
 		return
 	}
-	c.guestStatus.SetRecovery(ft.RecoveryStatus{Recovery: ft.RecoveryRepair}, reasons.ProvideOrDiscardImage.With(f.To))
-	c.guestStatus.Help = ft.Command{Line: reported.UndefineCommand(*target.Guest), On: f.To}
+	c.guestStatus.SetRecovery(overview.RecoveryStatus{Recovery: overview.RecoveryRepair}, reasons.ProvideOrDiscardImage.With(f.To))
+	c.guestStatus.Help = overview.Command{Line: reported.UndefineCommand(*target.Guest), On: f.To}
 }

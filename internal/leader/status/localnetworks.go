@@ -2,7 +2,7 @@ package status
 
 import "ftagent/internal/leader/reported"
 
-// recordLocalNetworks sets ft.HostStatus.LocalNetworks.
+// recordLocalNetworks sets overview.HostStatus.LocalNetworks.
 func (b *publisher) recordLocalNetworks() {
 	for domain := range reported.AllDomains(b.cluster.View) {
 		host := b.hosts[domain.Host.Host]

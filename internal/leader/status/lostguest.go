@@ -2,14 +2,15 @@ package status
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/reported"
 	"ftagent/internal/leader/restores"
 )
 
 // recordLoss marks a guest that is lost, and advises its restore if an archive is known to have a restore point.
-func (b *publisher) recordLoss(guest *ft.GuestStatus) {
-	if guest.State == ft.ServiceRunning || guest.State == ft.ServicePaused {
+func (b *publisher) recordLoss(guest *overview.GuestStatus) {
+	if guest.State == overview.ServiceRunning || guest.State == overview.ServicePaused {
 		return
 	}
 	if !reported.IsOpenedToArchive(b.cluster.State.Ledger.ArchiveReports.Archives, guest.UUID, guest.Name) {
@@ -24,10 +25,10 @@ func (b *publisher) recordLoss(guest *ft.GuestStatus) {
 	if loss.IsZero() {
 		return
 	}
-	if guest.State == ft.ServiceUnknown {
-		guest.State = ft.ServiceDown
+	if guest.State == overview.ServiceUnknown {
+		guest.State = overview.ServiceDown
 	}
 	guest.SetReason(ft.FirstReason(guest.Explanation.Reason, reasons.NoUsableCopy.With()))
-	guest.SetRecovery(ft.RecoveryStatus{Recovery: ft.RecoveryRestore, LosslessAdvice: survey.LosslessAdvice().String()}, loss)
-	guest.Help = ft.Command{Line: restores.NewChecker(b.cluster).RestoreCommand(guest)}
+	guest.SetRecovery(overview.RecoveryStatus{Recovery: overview.RecoveryRestore, LosslessAdvice: survey.LosslessAdvice().String()}, loss)
+	guest.Help = overview.Command{Line: restores.NewChecker(b.cluster).RestoreCommand(guest)}
 }

@@ -5,13 +5,14 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/view"
 	"ftagent/internal/monitor/summary"
 )
 
 // New returns the part of the status that follows from the placement of the guests and the capacity of the hosts. Publish
 // completes it.
-func New(v *ft.View) ft.Status {
+func New(v *ft.View) overview.Status {
 	status := fdmatrix.Status(v.Snapshot.Shown())
 	if v.Whole == nil {
 		summary.AddCapacity(&status, v.Snapshot)
@@ -20,16 +21,16 @@ func New(v *ft.View) ft.Status {
 	for i := range status.Pairs {
 		pair := &status.Pairs[i]
 		inView := ft.PairByName(v.Snapshot.Pairs, pair.Name)
-		pair.Shortages = view.Selected(v.Whole.Shortages(pair.Name), func(s *ft.ReplicaShortage) bool { return inView.HasSecondaryOn(s.Host) })
+		pair.Shortages = view.Selected(v.Whole.Shortages[pair.Name], func(s *ft.ReplicaShortage) bool { return inView.HasSecondaryOn(s.Host) })
 	}
 	return status
 }
 
 // FinishPartial completes the status of a partial view. It removes what the leader's other records have added about guests
 // that are not selected, and takes the totals from the whole status.
-func FinishPartial(status *ft.Status, s view.Selection, whole *ft.Status) {
-	status.Guests = view.Selected(status.Guests, func(g *ft.GuestStatus) bool { return s.Has(g.UUID, g.Pair) })
-	status.StaleCopies = view.Selected(status.StaleCopies, func(c *ft.StaleCopy) bool { return s.Has(c.UUID) })
+func FinishPartial(status *overview.Status, s view.Selection, whole *overview.Status) {
+	status.Guests = view.Selected(status.Guests, func(g *overview.GuestStatus) bool { return s.Has(g.UUID, g.Pair) })
+	status.StaleCopies = view.Selected(status.StaleCopies, func(c *overview.StaleCopy) bool { return s.Has(c.UUID) })
 	status.Restores = view.Selected(status.Restores, func(r *ft.RestoreProgress) bool { return s.Has(r.UUID) })
 	status.Alarms = slices.DeleteFunc(status.Alarms, func(a ft.Alarm) bool { return a.Pair != "" && !s.Has(a.Pair) })
 

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -32,19 +33,19 @@ func (c *statusBuilder) markPlannedWork() {
 		return
 	}
 	c.dropAlarmOfReplacedReplica()
-	lacksReplica := guest.IfLost.Impact == ft.ImpactLost || guest.IfLost.Flaw == ft.FlawReplica
+	lacksReplica := guest.IfLost.Impact == overview.ImpactLost || guest.IfLost.Flaw == overview.FlawReplica
 	switch {
-	case guest.State == ft.ServiceRunning && c.assessment.Record().ProtectionEnded():
+	case guest.State == overview.ServiceRunning && c.assessment.Record().ProtectionEnded():
 		guest.FirstCopy = false
-		c.showAsPlanned(ft.ProtectionLevelNone, reasons.ProtectionEnding.With())
+		c.showAsPlanned(overview.ProtectionLevelNone, reasons.ProtectionEnding.With())
 	case lacksReplica && c.isAttachingReplicas():
-		c.showAsPlanned(ft.ProtectionLevelSyncing, reasons.ReplicaBeingAttached.With())
+		c.showAsPlanned(overview.ProtectionLevelSyncing, reasons.ReplicaBeingAttached.With())
 	case !c.isMakingProgress():
 	case lacksReplica && c.isCopiedForTheFirstTime():
 		guest.FirstCopy = true
-		c.showAsPlanned(ft.ProtectionLevelSyncing, reasons.FirstReplicaDue.With())
+		c.showAsPlanned(overview.ProtectionLevelSyncing, reasons.FirstReplicaDue.With())
 	case lacksReplica && c.healthLags() && c.isCompletingMove():
-		c.showAsPlanned(ft.ProtectionLevelSyncing, reasons.NewReplicaUnconfirmed.With())
+		c.showAsPlanned(overview.ProtectionLevelSyncing, reasons.NewReplicaUnconfirmed.With())
 	case summary.LacksCopy(guest) && (c.isCopiedForTheFirstTime() || c.assessment.Record().FailoverInProgress()):
 		guest.Planned = true
 	case summary.Short(guest), summary.LacksCopy(guest) && len(guest.Copies) > 1:
@@ -76,14 +77,14 @@ func (c *statusBuilder) dropAlarmOfReplacedReplica() {
 }
 
 // showAsPlanned marks the guest as Planned. The level and the reason replace those of a guest that has another level.
-func (c *statusBuilder) showAsPlanned(level ft.ProtectionLevel, reason ft.Reason) {
+func (c *statusBuilder) showAsPlanned(level overview.ProtectionLevel, reason ft.Reason) {
 	guest := &c.guestStatus
 	guest.Planned = true
 	if guest.Protection != level {
 		guest.Protection = level
 		guest.SetReason(reason)
-		guest.SetRecovery(ft.RecoveryStatus{}, ft.Reason{})
-		guest.Help = ft.Command{}
+		guest.SetRecovery(overview.RecoveryStatus{}, ft.Reason{})
+		guest.Help = overview.Command{}
 		guest.Since = time.Time{}
 	}
 }
@@ -134,7 +135,7 @@ func (c *statusBuilder) isOverdue() bool {
 // while it attaches the replicas, and the reports about the guest's health lag behind.
 func (c *statusBuilder) hasJustStarted() bool {
 	record, now := c.assessment.Record(), c.cluster.Now
-	if !c.pairStatus.Mechanism.Has(ft.DiskReplica) || c.guestStatus.State != ft.ServiceRunning {
+	if !c.pairStatus.Mechanism.Has(ft.DiskReplica) || c.guestStatus.State != overview.ServiceRunning {
 		return false
 	}
 	if record.LastKnown.Host != c.guestStatus.Host || record.FailoverInProgress() && !record.Failover.Switch {
@@ -162,7 +163,7 @@ func (c *statusBuilder) isAttachingReplicas() bool {
 
 // isReconnectingReplica reports whether a start or an operation, such as a resize, has interrupted a replica without outdating it.
 func (c *statusBuilder) isReconnectingReplica() bool {
-	if c.guestStatus.State != ft.ServiceRunning || c.currentReplicas() < c.protection.Wanted {
+	if c.guestStatus.State != overview.ServiceRunning || c.currentReplicas() < c.protection.Wanted {
 		return false
 	}
 	isOfGuest := func(t ledger.Task) bool { return t.Running() && t.Pair == c.pairStatus.Name }
@@ -188,7 +189,7 @@ func (c *statusBuilder) isCopiedForTheFirstTime() bool {
 		return false
 	}
 	m, run := c.recentMove()
-	isConfirming := c.guestStatus.Protection == ft.ProtectionLevelSyncing || c.guestStatus.State == ft.ServiceOff || c.healthLags()
+	isConfirming := c.guestStatus.Protection == overview.ProtectionLevelSyncing || c.guestStatus.State == overview.ServiceOff || c.healthLags()
 	return isConfirming && m.Kind == ft.KindProtect && c.isUnderWayOrJustDone(run)
 }
 

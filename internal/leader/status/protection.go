@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/reported"
@@ -12,17 +13,17 @@ import (
 
 // This file decides for the status whether a running guest is protected, syncing, suspended or degraded, and why. The judge
 // functions look for a flaw in the failover that the loss of the guest's host would cause, and return it without changing the
-// status. ft.IfLost.Protection then derives the level. remedy.go adds what would fix a degraded guest.
+// status. overview.IfLost.Protection then derives the level. remedy.go adds what would fix a degraded guest.
 
 // finding is the result of a judge function. The zero value means that nothing is wrong.
 type finding struct {
 	// flaw is empty if the failover has no flaw, or if there would be no failover at all. There may be a reason even then.
-	flaw   ft.Flaw
+	flaw   overview.Flaw
 	reason ft.Reason
 	cause  ft.HostID // the dead host that is to blame, if any
 	remedy ft.Reason
 	// command is zero if no single command removes the flaw.
-	command ft.Command
+	command overview.Command
 	// isUnreported is true if the only problem is that the guest's host has not reported its protection yet.
 	isUnreported bool
 	// correctsPair is true if the reason also replaces the one in the protection of the pair.
@@ -37,18 +38,18 @@ func (c *statusBuilder) findProtection() {
 	guest.Sync = c.syncProgress()
 	guest.FirstCopy = c.isGettingFirstCopy()
 	if !c.protection.NextAttempt.IsZero() && !c.status.Paused() {
-		guest.Recovery, guest.Until = ft.RecoveryResync, c.protection.NextAttempt
+		guest.Recovery, guest.Until = overview.RecoveryResync, c.protection.NextAttempt
 	}
 	switch {
 	case guest.Reason != "": // findState has already found a problem
-		pair.Flaw = ft.FlawReplica
+		pair.Flaw = overview.FlawReplica
 	case pair.Suspended():
-		guest.Protection = ft.ProtectionLevelSuspended
+		guest.Protection = overview.ProtectionLevelSuspended
 		guest.SetReason(reasons.ProtectionSuspended.With(c.protection.Suspended.String()))
 		guest.Until = c.protection.Suspended.Until
 		return
-	case c.protection.State == ft.ProtectionSeeding && pair.Lost == ft.LostNothing:
-		guest.Protection = ft.ProtectionLevelSyncing
+	case c.protection.State == ft.ProtectionSeeding && pair.Lost == overview.LostNothing:
+		guest.Protection = overview.ProtectionLevelSyncing
 		guest.SetReason(ft.FirstReason(c.protection.Why(), reasons.NotInSyncYet.With()))
 		guest.Replica = cmp.Or(c.domain.Metadata().Next, guest.Replica)
 		return
@@ -77,7 +78,7 @@ func (c *statusBuilder) recordFinding(f finding) {
 }
 
 // ifHostIsLost predicts the loss of the guest's host, with the flaw that has been found so far.
-func (c *statusBuilder) ifHostIsLost() ft.IfLost {
+func (c *statusBuilder) ifHostIsLost() overview.IfLost {
 	return c.status.IfLost(c.hosts, c.pairStatus, func(h ft.HostID) bool { return h == c.guestStatus.Host })
 }
 
@@ -91,17 +92,17 @@ func (c *statusBuilder) judgeSecondaries() finding {
 	case healthy && pair.Status != ft.PairConflict && ft.CountInSync(c.protection.Replicas) > 0: // only a guest with a replica set lists its replicas
 		return c.judgeSet()
 	case pair.Status != ft.PairConflict && c.stateOf(replica) == ft.StateDead:
-		return finding{flaw: ft.FlawReplica, reason: reasons.ReplicaHostDead.With(replica), cause: replica}
+		return finding{flaw: overview.FlawReplica, reason: reasons.ReplicaHostDead.With(replica), cause: replica}
 	case !healthy && pair.Status != ft.PairConflict:
 		return c.withUnfitDeviceBlamed(finding{
-			flaw:         ft.FlawReplica,
+			flaw:         overview.FlawReplica,
 			reason:       ft.FirstReason(c.protection.Why(), c.pairReason(), reasons.ProtectionUnreported.With()),
 			isUnreported: c.protection.Reason == "" && pair.Reason == "",
 		})
 	case pair.Status == ft.PairNonCompliant:
-		return finding{flaw: ft.FlawPlacement, reason: c.pairReason()}
+		return finding{flaw: overview.FlawPlacement, reason: c.pairReason()}
 	case pair.Status != ft.PairCompliant || pair.Reason != "":
-		return finding{flaw: ft.FlawReplica, reason: c.pairReason()}
+		return finding{flaw: overview.FlawReplica, reason: c.pairReason()}
 	}
 	return c.judgeTakeover()
 }
@@ -174,17 +175,17 @@ func (c *statusBuilder) judgeTakeover() finding {
 	guest, standby := &c.guestStatus, c.replica.Guest
 	switch impact := guest.IfLost.Impact; {
 	case c.standbyIsPaused():
-		return finding{flaw: ft.FlawReplica, reason: reasons.SecondaryPaused.With(guest.Replica)}
+		return finding{flaw: overview.FlawReplica, reason: reasons.SecondaryPaused.With(guest.Replica)}
 	case standby.PromotionError != "":
 		why := reasons.PromotionProgramBroken.With(standby.PromotionError, guest.Replica)
-		return finding{flaw: ft.FlawReplica, reason: why, remedy: remedyOf(why)}
-	case impact == ft.ImpactLost:
+		return finding{flaw: overview.FlawReplica, reason: why, remedy: remedyOf(why)}
+	case impact == overview.ImpactLost:
 		return finding{reason: ft.FirstReason(c.protection.WhyUnready, c.protection.Why(), reasons.NothingCouldTakeOver.With())}
-	case impact == ft.ImpactNoMajority:
+	case impact == overview.ImpactNoMajority:
 		return finding{reason: reasons.TooFewVotersLeft.With(guest.Host)}
-	case impact == ft.ImpactManual && c.status.Leader == nil:
+	case impact == overview.ImpactManual && c.status.Leader == nil:
 		return finding{reason: reasons.PromotionProgramUnknown.With()}
-	case impact == ft.ImpactManual:
+	case impact == overview.ImpactManual:
 		return finding{reason: reasons.NoPromotionProgram.With(guest.Replica)}
 	}
 	return c.judgeFailover()
@@ -209,7 +210,7 @@ func (c *statusBuilder) judgeFailover() finding {
 // riskOfDomainLoss says that the loss of the guest's fault domain would leave too few voters, or returns no reason.
 func (c *statusBuilder) riskOfDomainLoss() ft.Reason {
 	domain := c.domains[c.guestStatus.Host]
-	if domain != "" && c.status.IfLost(c.hosts, c.pairStatus, func(h ft.HostID) bool { return c.domains[h] == domain }).Impact == ft.ImpactNoMajority {
+	if domain != "" && c.status.IfLost(c.hosts, c.pairStatus, func(h ft.HostID) bool { return c.domains[h] == domain }).Impact == overview.ImpactNoMajority {
 		return reasons.DomainHasMostVoters.With(c.status.Level, domain)
 	}
 	return ft.Reason{}
@@ -222,15 +223,15 @@ func (c *statusBuilder) standbyIsPaused() bool {
 }
 
 // syncProgress returns the sync progress of the guest's new replica, or nil if none is being created or compared.
-func (c *statusBuilder) syncProgress() *ft.GuestSync {
+func (c *statusBuilder) syncProgress() *overview.GuestSync {
 	if c.protection.Uncompared {
-		return &ft.GuestSync{Percent: c.domain.Health().Compared}
+		return &overview.GuestSync{Percent: c.domain.Health().Compared}
 	}
 	o := c.orders[c.pairStatus.Name]
 	if o == nil || !c.pairStatus.Mechanism.IsMirroredOrCOLO() {
 		return nil
 	}
-	sync := &ft.GuestSync{Percent: o.Percent()}
+	sync := &overview.GuestSync{Percent: o.Percent()}
 	if o.Stage == ft.StageMirroring {
 		sync.LeftS = o.Progress.Left().Seconds()
 	}

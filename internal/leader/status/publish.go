@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/reserve"
@@ -21,17 +22,17 @@ import (
 // Publish completes the status that operators see. The caller has built the status from the view, the leader's picture of the
 // cluster. Publish adds the state of each guest, based on its Assessment, and makes the status's pairs and alarms agree with
 // it. Data that the view does not have are taken from the status, so an empty view yields whatever can be said without reports.
-func Publish(status *ft.Status, now time.Time, s leader.State, v *ft.View) {
+func Publish(status *overview.Status, now time.Time, s leader.State, v *ft.View) {
 	b := newPublisher(status, &assess.Cluster{Now: now, State: s, View: v})
-	guests := make([]ft.GuestStatus, len(status.Pairs))
+	guests := make([]overview.GuestStatus, len(status.Pairs))
 	for i := range status.Pairs {
 		guests[i] = b.statusOfPair(&status.Pairs[i])
 	}
 	guests = append(guests, b.groupMemberStatuses()...)
 	guests = b.withRememberedGuests(append(guests, b.unprotectedStatuses()...))
 	for i := range guests {
-		if guest := &guests[i]; guest.State.Rests() && guest.Protection != ft.ProtectionLevelNone { // the guest is off or paused
-			guest.Protection = ft.ProtectionLevelInactive
+		if guest := &guests[i]; guest.State.Rests() && guest.Protection != overview.ProtectionLevelNone { // the guest is off or paused
+			guest.Protection = overview.ProtectionLevelInactive
 		}
 	}
 	b.recordRules(guests)
@@ -50,8 +51,8 @@ func Publish(status *ft.Status, now time.Time, s leader.State, v *ft.View) {
 // publisher holds the state of one call of Publish. Its indexes keep the time for a status linear in the number of guests.
 type publisher struct {
 	cluster  *assess.Cluster
-	status   *ft.Status
-	hosts    map[ft.HostID]*ft.HostStatus
+	status   *overview.Status
+	hosts    map[ft.HostID]*overview.HostStatus
 	domains  map[ft.HostID]ft.Domain
 	views    map[string]*ft.PairView        // by pair
 	byUUID   map[string][]reported.Instance // all reported domains
@@ -66,7 +67,7 @@ type publisher struct {
 	lossEventAt map[ft.HostID]time.Time
 }
 
-func newPublisher(s *ft.Status, c *assess.Cluster) *publisher {
+func newPublisher(s *overview.Status, c *assess.Cluster) *publisher {
 	size := len(s.Pairs)
 	b := &publisher{
 		cluster: c, status: s, hosts: s.HostsByName(), domains: s.DomainsByHost(),
@@ -97,18 +98,18 @@ func newPublisher(s *ft.Status, c *assess.Cluster) *publisher {
 
 // stateOf returns the state of a host.
 func (b *publisher) stateOf(h ft.HostID) ft.HostState {
-	return cmp.Or(b.hosts[h], &ft.HostStatus{}).State
+	return cmp.Or(b.hosts[h], &overview.HostStatus{}).State
 }
 
 // markIfHostUnreachable marks a guest whose host is not alive as down or unknown, and reports whether it has.
-func (b *publisher) markIfHostUnreachable(guest *ft.GuestStatus) bool {
+func (b *publisher) markIfHostUnreachable(guest *overview.GuestStatus) bool {
 	switch b.stateOf(guest.Host) {
 	case ft.StateDead:
-		guest.State = ft.ServiceDown
+		guest.State = overview.ServiceDown
 		guest.Cause = guest.Host
 		guest.SetReason(reasons.HostDead.With(guest.Host))
 	case ft.StateSuspect:
-		guest.State = ft.ServiceUnknown
+		guest.State = overview.ServiceUnknown
 		guest.SetReason(reasons.HostSuspect.With(guest.Host))
 	case ft.StateAlive:
 		return false

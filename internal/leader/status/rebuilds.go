@@ -2,14 +2,15 @@ package status
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/moves"
 	"ftagent/internal/leader/reported"
 )
 
-// rebuilding returns the value for ft.Status.Rebuilding, or nil if no replica is being rebuilt. The estimated remaining time is
+// rebuilding returns the value for overview.Status.Rebuilding, or nil if no replica is being rebuilt. The estimated remaining time is
 // the longer of two: all data at the cluster's current throughput, and the busiest host's data at the fastest host's
 // throughput.
-func (b *publisher) rebuilding() *ft.Rebuilding {
+func (b *publisher) rebuilding() *overview.Rebuilding {
 	run := b.cluster.State.Ledger.Run
 	if run == nil || run.Outcome != ft.RunRunning {
 		return nil
@@ -38,7 +39,7 @@ func (b *publisher) rebuilding() *ft.Rebuilding {
 	for _, h := range hosts {
 		busiest = copyProgress{max(busiest.bytes, h.bytes), max(busiest.rate, h.rate)}
 	}
-	return &ft.Rebuilding{Guests: guests, LeftGiB: float64(all.bytes) / (1 << 30), LeftS: max(all.seconds(), busiest.seconds())}
+	return &overview.Rebuilding{Guests: guests, LeftGiB: float64(all.bytes) / (1 << 30), LeftS: max(all.seconds(), busiest.seconds())}
 }
 
 // copyProgress is the number of bytes that remain to be copied, and the current throughput in bytes per second.

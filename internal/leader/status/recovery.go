@@ -2,6 +2,7 @@ package status
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/failover"
 	"ftagent/internal/leader/reported"
 )
@@ -18,19 +19,19 @@ func (c *statusBuilder) findRecovery() {
 		c.findStartRecovery(*failure)
 	case guest.Recovery != "": // findState has already set the recovery
 	case stoppedOnLiveHost && c.protection.Crashes.Remedy != ft.RemedyNone && !c.protection.Crashes.NeedsOperator():
-		guest.Recovery = ft.RecoveryAutomatic
+		guest.Recovery = overview.RecoveryAutomatic
 	case stoppedOnLiveHost && c.isStartedByFtctl():
-		guest.Recovery, guest.Help.Line = ft.RecoveryRepair, failover.StartCommand(guest.Name)
+		guest.Recovery, guest.Help.Line = overview.RecoveryRepair, failover.StartCommand(guest.Name)
 	case stoppedOnLiveHost && (c.pairStatus.Mechanism.Has(ft.DiskReplica) || len(c.pairStatus.Secondaries) == 0):
-		guest.Recovery, guest.Help = ft.RecoveryRepair, virshStart(c.domain)
-	case c.status.Leader != nil && !c.assessment.Record().FailoverInProgress() && c.pairStatus.FailureImpact(c.hasSecondary()) == ft.ImpactManual:
-		guest.Recovery = ft.RecoveryManual
+		guest.Recovery, guest.Help = overview.RecoveryRepair, virshStart(c.domain)
+	case c.status.Leader != nil && !c.assessment.Record().FailoverInProgress() && c.pairStatus.FailureImpact(c.hasSecondary()) == overview.ImpactManual:
+		guest.Recovery = overview.RecoveryManual
 	case c.assessment.PairInView() != nil:
 		guest.SetRecovery(c.assessment.Recovery())
 	case !c.hasSecondary(): // without a view there is no verdict
-		guest.Recovery = ft.RecoveryNone
+		guest.Recovery = overview.RecoveryNone
 	default:
-		guest.Recovery = ft.RecoveryCheck
+		guest.Recovery = overview.RecoveryCheck
 	}
 }
 

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 )
 
@@ -16,7 +16,7 @@ func (c *statusBuilder) judgeRecoveryInstances() finding {
 		for _, instance := range archives[name].RecoveryInstances {
 			if instance.Of == guest.UUID && instance.Running {
 				return finding{
-					flaw:   ft.FlawRecoveryInstance,
+					flaw:   overview.FlawRecoveryInstance,
 					reason: reasons.RivalOnArchive.With(name),
 					remedy: reasons.KeepOneCopy.With(guest.Name, instance.Name),
 				}

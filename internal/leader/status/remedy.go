@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/allowedhosts"
 	"ftagent/internal/leader/replicas"
@@ -33,7 +34,7 @@ func (c *statusBuilder) findRemedy() {
 		guest.SetDetail(reasons.AwaitsLibvirt.With(guest.Host))
 		guest.Help.Line = doctorCommand
 	case c.stateOf(guest.Host) != ft.StateAlive:
-		guest.Help = ft.Command{Line: "systemctl restart ftagent", On: guest.Host}
+		guest.Help = overview.Command{Line: "systemctl restart ftagent", On: guest.Host}
 	case c.domain.Health().Hangs && pair.Mechanism.Has(ft.DiskReplica):
 		guest.SetDetail(reasons.AwaitsHypervisor.With())
 	case !pair.Mechanism.IsMirroredOrCOLO() && (pair.Status == ft.PairUnprotected || guest.Cause != ""):
@@ -60,9 +61,9 @@ func (c *statusBuilder) findRemedy() {
 		guest.Help.Line = "ftctl rebalance"
 	case pair.Status == ft.PairNonCompliant:
 		guest.Help.Line = "ftctl rebalance --repair-rules"
-	case guest.IfLost.Impact == ft.ImpactLost && guest.Replica != "":
+	case guest.IfLost.Impact == overview.ImpactLost && guest.Replica != "":
 		guest.SetDetail(reasons.AwaitsReplica.With())
-	case guest.IfLost.Impact == ft.ImpactNoMajority:
+	case guest.IfLost.Impact == overview.ImpactNoMajority:
 		c.adviseOnVoters()
 	default:
 		guest.Help.Line = doctorCommand
@@ -127,12 +128,12 @@ func commandOf(r ft.Reason) string {
 // remedyOf returns the remedy of a reason as a guest's detail. It has no code of its own.
 func remedyOf(r ft.Reason) ft.Reason { return ft.Verbatim(r.Remedy()) }
 
-func virsh(verb string, domain reported.Instance) ft.Command {
-	return ft.Command{Line: summary.Command("virsh "+verb, domain.Guest.Name, ""), On: domain.Host.Host}
+func virsh(verb string, domain reported.Instance) overview.Command {
+	return overview.Command{Line: summary.Command("virsh "+verb, domain.Guest.Name, ""), On: domain.Host.Host}
 }
 
 // virshStart returns the command that starts a guest again. With on_crash=preserve its process is still there, and must end first.
-func virshStart(domain reported.Instance) ft.Command {
+func virshStart(domain reported.Instance) overview.Command {
 	c := virsh("start", domain)
 	if domain.Crashed() && domain.Guest.State.Active() {
 		c.Line = virsh("destroy", domain).Line + " && " + c.Line

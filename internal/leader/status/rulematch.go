@@ -2,12 +2,13 @@ package status
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/rules"
 )
 
 // recordRules adds to each guest's status what the standing rules do about the guest.
-func (b *publisher) recordRules(guests []ft.GuestStatus) {
+func (b *publisher) recordRules(guests []overview.GuestStatus) {
 	l := &b.cluster.State.Ledger
 	b.status.Alarms = append(b.status.Alarms, restrictedRuleAlarms(b.cluster)...)
 	matches := map[string]rules.Match{}
@@ -24,13 +25,13 @@ func (b *publisher) recordRules(guests []ft.GuestStatus) {
 			continue
 		}
 		if rule, exists := l.Rules.For(guest.Name); exists {
-			guest.Rule = &ft.RuleProgress{Pattern: rule.Pattern, Stage: ft.RuleCopying}
+			guest.Rule = &overview.RuleProgress{Pattern: rule.Pattern, Stage: ft.RuleCopying}
 		}
 	}
 }
 
-func (b *publisher) recordMatch(guest *ft.GuestStatus, m rules.Match) {
-	guest.Rule = &ft.RuleProgress{Pattern: m.Rule.Pattern}
+func (b *publisher) recordMatch(guest *overview.GuestStatus, m rules.Match) {
+	guest.Rule = &overview.RuleProgress{Pattern: m.Rule.Pattern}
 	var reason ft.Reason
 	switch {
 	case m.Recorded.Stage == ft.RuleExempt:

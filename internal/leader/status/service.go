@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -25,15 +26,15 @@ func (c *statusBuilder) findState() {
 	inReplica := c.assessment.RunningReplica()
 	switch {
 	case c.assessment.Record().FailoverInProgress() && f.Off:
-		guest.State = ft.ServiceOff
+		guest.State = overview.ServiceOff
 		guest.SetReason(reasons.MovedWhileOff.With(f.From, f.To))
 	case c.wasHandedToSilentHost():
-		guest.State = ft.ServiceUnknown
+		guest.State = overview.ServiceUnknown
 		guest.SetReason(reasons.SwitchedToSilentHost.With(f.To, c.stateOf(f.To)))
 		guest.SetDetail(reasons.AwaitsSwitchoverTarget.With(f.To))
 	case c.pairStatus.Status == ft.PairConflict, c.assessment.Record().FailoverInProgress() && (f.Switch || f.Planned): // the guest counts as running
 	case c.assessment.Record().FailoverInProgress() && !c.runsOn(f.To):
-		guest.State = ft.ServiceDown
+		guest.State = overview.ServiceDown
 		guest.SetReason(failoverInProgress(*f))
 		if c.stateOf(f.From) == ft.StateDead {
 			guest.Cause = f.From
@@ -42,29 +43,29 @@ func (c *statusBuilder) findState() {
 		c.describeRunningReplica(inReplica)
 	// Due means that the guest is about to start with its host.
 	case stoppedOnPurpose && !c.domain.Guest.StartDue && !missingOnLiveHost:
-		guest.State = ft.ServiceOff
+		guest.State = overview.ServiceOff
 		guest.SetReason(reasons.StoppedOnPurpose.With(stop, guest.Host))
 		guest.Since = since
 		if (stop == ft.StopPaused || stop == ft.StopSuspended) && c.stateOf(guest.Host) != ft.StateDead {
-			guest.State = ft.ServicePaused
+			guest.State = overview.ServicePaused
 		}
 		if c.stateOf(guest.Host) == ft.StateDead {
 			guest.Cause = guest.Host
 			guest.SetReason(reasons.StoppedOnDeadHost.With(stop, guest.Host))
 		}
 	case guest.Host == "" && c.pairStatus.Primary == nil:
-		guest.State = ft.ServiceUnknown
+		guest.State = overview.ServiceUnknown
 		guest.SetReason(ft.FirstReason(c.protection.Why(), c.pairReason()))
-		if c.pairStatus.Lost == ft.LostBoth {
-			guest.State = ft.ServiceDown
+		if c.pairStatus.Lost == overview.LostBoth {
+			guest.State = overview.ServiceDown
 		}
 	case c.assessment.CountsAsDownWithHost():
-		guest.State, guest.Cause = ft.ServiceDown, guest.Host
+		guest.State, guest.Cause = overview.ServiceDown, guest.Host
 		guest.SetReason(reasons.HostShutDown.With(guest.Host))
 	case c.stateOf(guest.Host) != ft.StateAlive:
 		c.findStateOnSilentHost()
 	case missingOnLiveHost && c.pairStatus.Primary == nil: // the guest was deleted, perhaps on purpose, or its host has not reported yet
-		guest.State = ft.ServiceUnknown
+		guest.State = overview.ServiceUnknown
 		guest.SetReason(ft.FirstReason(c.protection.Why(), c.pairReason()))
 		if c.hasVanished() && !stoppedOnPurpose {
 			guest.Cause = guest.Host // That makes the guest's condition critical.
@@ -127,13 +128,13 @@ func (c *statusBuilder) findStateOnSilentHost() {
 	lostContact := canDetect && health.Protection == ft.ProtectionDegraded
 	switch {
 	case inContact && c.replicaMayLag():
-		guest.State = ft.ServiceUnknown
+		guest.State = overview.ServiceUnknown
 		guest.SetDetail(reasons.AwaitsReplicaReport.With())
 	case inContact:
-		guest.State = ft.ServiceRunning
+		guest.State = overview.ServiceRunning
 		guest.SetReason(reasons.ReplicaInContact.With(c.silenceReason()))
-	case lostContact && guest.State == ft.ServiceUnknown && unreachable:
-		guest.State = ft.ServiceDown
+	case lostContact && guest.State == overview.ServiceUnknown && unreachable:
+		guest.State = overview.ServiceDown
 		guest.SetReason(reasons.HostAndGuestSilent.With(guest.Explanation.Reason))
 	}
 }
@@ -194,11 +195,11 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 	case health.RelayDown:
 		guest.SetReason(reasons.RelayBlocksWrites.With(guest.Host))
 		guest.Cause = guest.Host
-		guest.Recovery, guest.Help = ft.RecoveryRepair, ft.Command{Line: commandOf(guest.Explanation.Reason), On: guest.Host}
+		guest.Recovery, guest.Help = overview.RecoveryRepair, overview.Command{Line: commandOf(guest.Explanation.Reason), On: guest.Host}
 		c.blockedByRelay[guest.Host] = append(c.blockedByRelay[guest.Host], guest.Name)
 	case health.LocalDiskError != "" && c.domain.Guest.State == ft.GuestPaused:
 		guest.SetReason(reasons.PausedByDiskError.With(guest.Host, health.LocalDiskError))
-		guest.Recovery = ft.RecoveryRepair
+		guest.Recovery = overview.RecoveryRepair
 		guest.SetDetail(reasons.RepairDiskFirst.With())
 		guest.Help = virsh("resume", c.domain)
 	case health.Paused && c.isStarting(): // The guest is not down, even if the start costs it a replica.
@@ -208,15 +209,15 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 		return
 	case c.domain.Guest.State == ft.GuestPaused && c.isAttachingSlowly():
 		guest.SetReason(reasons.StartAwaitsSlowReplica.With())
-		guest.Recovery = ft.RecoveryAutomatic
+		guest.Recovery = overview.RecoveryAutomatic
 	case health.Paused && !pauseIsExpected():
 		guest.SetReason(reasons.PausedByAgent.With(guest.Host))
-		guest.Recovery = ft.RecoveryBlocked
+		guest.Recovery = overview.RecoveryBlocked
 		guest.SetDetail(ft.FirstReason(c.protection.Why(), reasons.ResumesWhenConfirmed.With()))
 	default:
 		return
 	}
-	guest.State = ft.ServiceDown
+	guest.State = overview.ServiceDown
 }
 
 // crashReason says that the guest has crashed, and what the leader does about it if that is decided.
@@ -231,10 +232,10 @@ func (c *statusBuilder) crashReason() ft.Reason {
 func (c *statusBuilder) describeDueStart() {
 	guest, a := &c.guestStatus, c.assessment
 	guest.SetReason(reasons.NotStartedSinceBoot.With(guest.Host))
-	guest.Recovery = ft.RecoveryAutomatic
+	guest.Recovery = overview.RecoveryAutomatic
 	holder := ft.LeaseHolder{Host: guest.Host, UUID: c.domain.Guest.UUID}
 	if rival := assess.ServedElsewhere(c.cluster.View, a.Record().Ownership, holder); rival != "" {
-		guest.Recovery = ft.RecoveryBlocked
+		guest.Recovery = overview.RecoveryBlocked
 		guest.SetDetail(reasons.RunsElsewhere.With(rival))
 	}
 }

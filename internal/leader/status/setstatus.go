@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/planner"
 )
@@ -14,9 +15,9 @@ import (
 func (c *statusBuilder) judgeSet() (f finding) {
 	switch {
 	case !slices.ContainsFunc(c.protection.Replicas, c.isUsefulReplica):
-		f = finding{flaw: ft.FlawPlacement, reason: reasons.NoReplicaApart.With(c.guestStatus.Host)}
+		f = finding{flaw: overview.FlawPlacement, reason: reasons.NoReplicaApart.With(c.guestStatus.Host)}
 	case c.pairStatus.Status == ft.PairNonCompliant: // the placement violates a rule
-		f = finding{flaw: ft.FlawPlacement, reason: c.pairReason()}
+		f = finding{flaw: overview.FlawPlacement, reason: c.pairReason()}
 	default:
 		f = c.judgeTakeover()
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/reported"
@@ -17,7 +18,7 @@ import (
 type setupFlaw struct {
 	reason  ft.Reason
 	remedy  ft.Reason
-	command ft.Command // command is zero if no single command removes the flaw.
+	command overview.Command // command is zero if no single command removes the flaw.
 }
 
 // flawOf returns the flaw for a reason that has a remedy.
@@ -26,16 +27,16 @@ func flawOf(reason ft.Reason) setupFlaw { return setupFlaw{reason: reason, remed
 // judgeSetup returns the first flaw of the guest's setup with its remedy, and the reasons of all of them.
 func (c *statusBuilder) judgeSetup() (first finding) {
 	for _, found := range []struct {
-		kind ft.Flaw
+		kind overview.Flaw
 		setupFlaw
 	}{
-		{ft.FlawHost, c.hostFlaw()},
-		{ft.FlawHost, c.differenceFlaw()},
-		{ft.FlawDevice, c.deviceFlaw()},
-		{ft.FlawOperator, c.operatorFlaw()},
-		{ft.FlawAddress, c.addressFlaw()},
-		{ft.FlawLibvirtHook, c.libvirtHookFlaw()},
-		{ft.FlawTransient, c.transientFlaw()},
+		{overview.FlawHost, c.hostFlaw()},
+		{overview.FlawHost, c.differenceFlaw()},
+		{overview.FlawDevice, c.deviceFlaw()},
+		{overview.FlawOperator, c.operatorFlaw()},
+		{overview.FlawAddress, c.addressFlaw()},
+		{overview.FlawLibvirtHook, c.libvirtHookFlaw()},
+		{overview.FlawTransient, c.transientFlaw()},
 	} {
 		if first.flaw == "" && !found.reason.IsZero() {
 			first = finding{flaw: found.kind, remedy: found.remedy, command: found.command}

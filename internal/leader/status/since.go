@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // degradedSince returns when a running guest became degraded, or the zero time if that is unknown. The guest's host reports only how
@@ -13,7 +14,7 @@ func (c *statusBuilder) degradedSince() (since time.Time) {
 	if guest.Cause != "" {
 		since = c.lostAt(guest.Cause)
 	}
-	if guest.IfLost.Impact == ft.ImpactNoMajority && since.IsZero() {
+	if guest.IfLost.Impact == overview.ImpactNoMajority && since.IsZero() {
 		for _, voter := range c.status.Failover.Voters {
 			if at := c.lostAt(voter); at.After(since) {
 				since = at

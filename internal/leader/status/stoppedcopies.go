@@ -2,6 +2,7 @@ package status
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reasons"
@@ -18,7 +19,7 @@ import (
 // there are too few.
 func (c *statusBuilder) countCopies() {
 	guest, record := &c.guestStatus, c.assessment.Record().Ownership
-	if guest.State != ft.ServiceOff || !c.pairStatus.Mechanism.Has(ft.DiskReplica) || !record.Spec.Protected {
+	if guest.State != overview.ServiceOff || !c.pairStatus.Mechanism.Has(ft.DiskReplica) || !record.Spec.Protected {
 		return
 	}
 	if record.PrimaryHost == "" || c.hasOnlySharedDisks() {

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/monitor/summary"
 )
@@ -20,22 +21,22 @@ func (c *statusBuilder) recordUnderWay() {
 	guest, f := &c.guestStatus, c.assessment.Record().Failover
 	m, run := c.lastMove()
 	isCreatingReplica := run.Phase == ft.MoveIntent && m.From == "" // MoveIntent: the move is in progress
-	isDegraded := guest.Protection == ft.ProtectionLevelDegraded && !guest.IsReplicated()
+	isDegraded := guest.Protection == overview.ProtectionLevelDegraded && !guest.IsReplicated()
 	switch {
 	case !c.pairStatus.Mechanism.Has(ft.DiskReplica):
 	case isDegraded && c.assessment.Record().FailoverInProgress() && f.Switch:
 		guest.SetReason(ft.JoinReasons("; ", reasons.SwitchingOver.With(f.To), guest.Explanation.Reason))
 	case isDegraded && isCreatingReplica && c.healthLags():
-		guest.Protection = ft.ProtectionLevelSyncing
+		guest.Protection = overview.ProtectionLevelSyncing
 		guest.SetReason(reasons.NewReplicaUnconfirmed.With())
 		guest.SetDetail(ft.Reason{})
-		guest.Help = ft.Command{}
+		guest.Help = overview.Command{}
 	case isDegraded && c.resumesAfterBackup() && c.lastFailure(run) == "":
-		guest.Protection = ft.ProtectionLevelSyncing
+		guest.Protection = overview.ProtectionLevelSyncing
 		guest.SetReason(reasons.ResyncAfterBackup.With())
 		guest.SetDetail(ft.Reason{})
-		guest.Help = ft.Command{}
-	case guest.Protection == ft.ProtectionLevelSyncing, isDegraded && len(c.pairStatus.Secondaries) == 0:
+		guest.Help = overview.Command{}
+	case guest.Protection == overview.ProtectionLevelSyncing, isDegraded && len(c.pairStatus.Secondaries) == 0:
 		if why := c.lastFailure(run); why != "" && !c.protection.Uncompared && !mentionsFailure(guest.Explanation.Reason) {
 			guest.SetReason(reasons.LastAttemptFailed.With(guest.Explanation.Reason, why))
 		}
@@ -47,7 +48,7 @@ func (c *statusBuilder) recordUnderWay() {
 // recordHarmlessWork names an operation during which the guest keeps a replica in sync. It replaces any other advice.
 func (c *statusBuilder) recordHarmlessWork(m ft.Move, run ft.MoveRun) {
 	guest, f := &c.guestStatus, c.assessment.Record().Failover
-	var help ft.Command
+	var help overview.Command
 	switch {
 	case c.domain.Guest.Saving:
 		guest.SetDetail(reasons.SavingMemory.With())

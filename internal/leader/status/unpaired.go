@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
@@ -19,24 +20,24 @@ import (
 
 // markUnpairedIfHostUnreachable marks a guest that is in no pair as down or unknown if its host is not alive, and reports whether it did. Such a guest
 // has no recovery, because nothing can start it elsewhere.
-func (b *publisher) markUnpairedIfHostUnreachable(guest *ft.GuestStatus) bool {
+func (b *publisher) markUnpairedIfHostUnreachable(guest *overview.GuestStatus) bool {
 	isUnreachable := b.markIfHostUnreachable(guest)
 	switch {
-	case guest.State != ft.ServiceDown:
+	case guest.State != overview.ServiceDown:
 	case hasLostOnlyAgent(b.cluster, guest.Host):
-		guest.State = ft.ServiceUnknown
+		guest.State = overview.ServiceUnknown
 		guest.SetReason(reasons.OnlyAgentSilent.With(guest.Host))
 	default:
-		guest.Recovery = ft.RecoveryNone
+		guest.Recovery = overview.RecoveryNone
 	}
 	return isUnreachable
 }
 
 // markCrashed marks a guest that is in no pair as down after a crash.
-func markCrashed(guest *ft.GuestStatus, domain reported.Instance) {
-	guest.State = ft.ServiceDown
+func markCrashed(guest *overview.GuestStatus, domain reported.Instance) {
+	guest.State = overview.ServiceDown
 	guest.SetReason(reasons.Crashed.With(guest.Host))
-	guest.Recovery, guest.Help = ft.RecoveryRepair, virshStart(domain)
+	guest.Recovery, guest.Help = overview.RecoveryRepair, virshStart(domain)
 }
 
 // bootsWithHost returns the value of GuestStatus.Autostart for libvirt's own autostart. It returns nil instead of false, so that
@@ -49,31 +50,31 @@ func bootsWithHost(domain reported.Instance) *bool {
 }
 
 // groupMemberStatuses returns the status of the group members that are in no pair. Their protection comes from their group.
-func (b *publisher) groupMemberStatuses() (all []ft.GuestStatus) {
+func (b *publisher) groupMemberStatuses() (all []overview.GuestStatus) {
 	for i := range b.status.Groups {
 		group := &b.status.Groups[i]
 		for _, m := range group.Members {
 			if m.Pair != "" {
 				continue
 			}
-			guest := ft.GuestStatus{Name: m.Domain, UUID: m.UUID, Host: m.Host, Kind: kindGroup, Group: group.Name, State: ft.ServiceRunning, Protection: ft.ProtectionLevelProtected}
+			guest := overview.GuestStatus{Name: m.Domain, UUID: m.UUID, Host: m.Host, Kind: kindGroup, Group: group.Name, State: overview.ServiceRunning, Protection: overview.ProtectionLevelProtected}
 			switch domain := reported.Find(b.byUUID[m.UUID], m.Instance); {
 			case m.Host == "":
-				guest.State = ft.ServiceUnknown
+				guest.State = overview.ServiceUnknown
 				guest.SetReason(ft.Verbatim(m.Why))
 			case b.markUnpairedIfHostUnreachable(&guest):
 			case domain.Crashed():
 				markCrashed(&guest, domain)
 			case domain.Guest.State == ft.GuestPaused:
-				guest.State = ft.ServicePaused
+				guest.State = overview.ServicePaused
 			case !m.Runs:
-				guest.State = ft.ServiceOff
+				guest.State = overview.ServiceOff
 				guest.SetReason(ft.Verbatim(m.Why))
 				guest.Autostart = bootsWithHost(domain)
 			case group.Running > group.Keep: // the group can lose this member and still have as many as it needs
-				guest.IfLost.Impact = ft.ImpactGroup
+				guest.IfLost.Impact = overview.ImpactGroup
 			default:
-				guest.IfLost.Impact = ft.ImpactLost
+				guest.IfLost.Impact = overview.ImpactLost
 			}
 			setMemberProtection(&guest, group)
 			b.isListed[m.UUID] = true
@@ -84,9 +85,9 @@ func (b *publisher) groupMemberStatuses() (all []ft.GuestStatus) {
 }
 
 // setMemberProtection marks a group member as degraded if it is not running or its group is not compliant, and adds advice.
-func setMemberProtection(guest *ft.GuestStatus, group *ft.GroupStatus) {
-	if guest.State != ft.ServiceRunning || group.Status != ft.PairCompliant {
-		guest.Protection = ft.ProtectionLevelDegraded
+func setMemberProtection(guest *overview.GuestStatus, group *overview.GroupStatus) {
+	if guest.State != overview.ServiceRunning || group.Status != ft.PairCompliant {
+		guest.Protection = overview.ProtectionLevelDegraded
 	}
 	if summary.DisplayStateOf(guest) != summary.Degraded {
 		return
@@ -106,7 +107,7 @@ const kindGroup = "group"
 
 // unprotectedStatuses returns the status of the guests that are in no pair or group. A guest that is defined on several hosts is listed
 // once, unless it runs on several.
-func (b *publisher) unprotectedStatuses() (all []ft.GuestStatus) {
+func (b *publisher) unprotectedStatuses() (all []overview.GuestStatus) {
 	ignore := ft.GuestPatterns(b.cluster.State.Settings.Ignore)
 	for uuid, domains := range b.byUUID { // summary.Fill sorts them
 		if b.isListed[uuid] {
@@ -120,18 +121,18 @@ func (b *publisher) unprotectedStatuses() (all []ft.GuestStatus) {
 			if i > 0 && (!domain.IsStarted() || domain.Likelihood() < domains[0].Likelihood()) {
 				break
 			}
-			guest := ft.GuestStatus{Name: domain.Guest.Name, UUID: uuid, Host: domain.Host.Host, State: ft.ServiceRunning, Protection: ft.ProtectionLevelNone, Ignored: ignore.Matches(domain.Guest.Name)}
+			guest := overview.GuestStatus{Name: domain.Guest.Name, UUID: uuid, Host: domain.Host.Host, State: overview.ServiceRunning, Protection: overview.ProtectionLevelNone, Ignored: ignore.Matches(domain.Guest.Name)}
 			switch {
 			case !domain.Guest.State.Active() && !domain.Crashed():
-				guest.State = ft.ServiceOff
+				guest.State = overview.ServiceOff
 				guest.Autostart = bootsWithHost(domain)
 			case b.markUnpairedIfHostUnreachable(&guest):
 			case domain.Crashed():
 				markCrashed(&guest, domain)
 			case domain.Guest.State == ft.GuestPaused:
-				guest.State = ft.ServicePaused
+				guest.State = overview.ServicePaused
 			default:
-				guest.IfLost.Impact = ft.ImpactLost
+				guest.IfLost.Impact = overview.ImpactLost
 			}
 			b.recordLoss(&guest)
 			all = append(all, guest)

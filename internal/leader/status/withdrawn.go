@@ -2,6 +2,7 @@ package status
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/failover"
@@ -15,16 +16,16 @@ func (c *statusBuilder) findStartRecovery(failure ft.StartFailure) {
 	guest.SetReason(assess.StartFailureReason(failure, a.Record().Host))
 	guest.StartError = failure.Reason
 	adviseRepair := func(detail ft.Reason) {
-		guest.Recovery = ft.RecoveryRepair
+		guest.Recovery = overview.RecoveryRepair
 		guest.SetDetail(detail)
-		guest.Help = ft.Command{Line: failover.StartCommand(guest.Name)}
+		guest.Help = overview.Command{Line: failover.StartCommand(guest.Name)}
 	}
 	switch f := a.Record().Failover; {
 	case a.Record().FailoverInProgress() && failover.AwaitsRepair(c.cluster, *f) && failover.WhyTryNextReplica(c.cluster, *f).IsZero():
 		guest.SetReason(assess.WhyNeitherCanStart(c.cluster.View, *f))
 		adviseRepair(reasons.RepairEitherHost.With())
 	case a.Record().FailoverInProgress():
-		guest.Recovery = ft.RecoveryAutomatic
+		guest.Recovery = overview.RecoveryAutomatic
 		guest.SetDetail(reasons.BeingStarted.With(f.To))
 		if reported.StateOf(c.cluster.View, f.To) != ft.StateAlive || c.cluster.State.Replies.ForFailover(*f).Failures >= failover.FailuresMax {
 			guest.SetRecovery(a.Recovery())
@@ -37,7 +38,7 @@ func (c *statusBuilder) findStartRecovery(failure ft.StartFailure) {
 	case !a.WhyOnlyOnPrimaryHost().IsZero():
 		adviseRepair(reasons.RepairHostFirst.With(a.WhyOnlyOnPrimaryHost(), a.PrimaryHost()))
 	case !a.WithdrawalCommitted():
-		guest.Recovery = ft.RecoveryAutomatic
+		guest.Recovery = overview.RecoveryAutomatic
 		guest.SetDetail(reasons.LookingForHost.With())
 	default:
 		verdict := a.Verdict()
@@ -50,9 +51,9 @@ func (c *statusBuilder) findStartRecovery(failure ft.StartFailure) {
 }
 
 // startAlarms returns an alarm for each guest that stays down until its own host is repaired. A failover has its own alarms.
-func (b *publisher) startAlarms(guests []ft.GuestStatus) (all []ft.Alarm) {
+func (b *publisher) startAlarms(guests []overview.GuestStatus) (all []ft.Alarm) {
 	for _, guest := range guests {
-		if guest.StartError == "" || guest.Recovery != ft.RecoveryRepair || b.cluster.Record(guest.Pair).FailoverInProgress() {
+		if guest.StartError == "" || guest.Recovery != overview.RecoveryRepair || b.cluster.Record(guest.Pair).FailoverInProgress() {
 			continue
 		}
 		down := reasons.DownAfterFailedStart.With(guest.Name, guest.Explanation.Reason)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/uptime"
 )
 
@@ -20,7 +21,7 @@ const (
 )
 
 // backupsOf returns what the record of a guest is missing about its backups.
-func (r *recorder) backupsOf(old *uptime.Guest, g *ft.GuestStatus) []uptime.Seen {
+func (r *recorder) backupsOf(old *uptime.Guest, g *overview.GuestStatus) []uptime.Seen {
 	news := r.uncountedPoints(old, g.Archived)
 	for i := range g.Archived {
 		archive, everyS := g.Archived[i].Archive, g.Archived[i].EveryS
@@ -32,7 +33,7 @@ func (r *recorder) backupsOf(old *uptime.Guest, g *ft.GuestStatus) []uptime.Seen
 		}
 	}
 	// While a guest is down or unknown, the status may omit its archives.
-	if g.State == ft.ServiceRunning || g.State.Rests() {
+	if g.State == overview.ServiceRunning || g.State.Rests() {
 		news = append(news, endedBackups(old, g.Archived)...)
 	}
 	return news

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/archives"
@@ -85,9 +86,9 @@ func (s *site) receiveReport() {
 
 // record commits the leader's update in its stored form.
 func (s *site) record() {
-	status := ft.Status{Archives: []ft.Archive{s.archive}}
+	status := overview.Status{Archives: []ft.Archive{s.archive}}
 	if !s.isDeleted {
-		status.Guests = []ft.GuestStatus{shopIs(ft.ServiceRunning)}
+		status.Guests = []overview.GuestStatus{shopIs(overview.ServiceRunning)}
 	}
 	if s.isProtected() {
 		status.Guests[0].Archived = []ft.Archived{{Archive: "far"}}
@@ -108,7 +109,7 @@ func (s *site) record() {
 }
 
 func (s *site) reported() published.BackupCount {
-	r, err := report.Build(report.Since(s.began.Add(-time.Hour)), s.ledger.Uptime, &ft.Status{}, s.now)
+	r, err := report.Build(report.Since(s.began.Add(-time.Hour)), s.ledger.Uptime, &overview.Status{}, s.now)
 	if err != nil {
 		s.t.Fatal(err)
 	}

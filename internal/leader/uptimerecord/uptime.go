@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/leader"
@@ -24,7 +25,7 @@ import (
 // recorder holds the state of one call of Update.
 type recorder struct {
 	*assess.Cluster
-	status *ft.Status
+	status *overview.Status
 	record uptime.Record
 	hosts  map[ft.HostID]uptime.Host // the hosts' records, including the changes of this call
 	update uptime.Update
@@ -33,7 +34,7 @@ type recorder struct {
 }
 
 // Update returns the entry that brings the record of the guests up to date, and whether one is due.
-func Update(now time.Time, s leader.State, v *ft.View, status *ft.Status) (ledger.Entry, bool) {
+func Update(now time.Time, s leader.State, v *ft.View, status *overview.Status) (ledger.Entry, bool) {
 	r := &recorder{Cluster: &assess.Cluster{Now: now, State: s, View: v}, status: status, record: s.Ledger.Uptime}
 	if now.Before(r.record.Began) { // This leader's clock is not set.
 		return ledger.Entry{}, false
@@ -149,7 +150,7 @@ func (r *recorder) compareGuests() (hasChanges bool) {
 			add(old, r.changeOf(old, g))
 			delete(shown, old.ID)
 		case r.isUnreportedPair(old):
-			add(old, r.changeOf(old, &ft.GuestStatus{Name: old.Name, Pair: old.Pair, State: ft.ServiceUnknown}))
+			add(old, r.changeOf(old, &overview.GuestStatus{Name: old.Name, Pair: old.Pair, State: overview.ServiceUnknown}))
 		default:
 			add(old, r.absenceOf(old, replicatedPairs[old.ID]))
 		}
@@ -169,16 +170,16 @@ func (r *recorder) isUnreportedPair(old *uptime.Guest) bool {
 }
 
 // shownGuests returns the guests of the status by their IDs in the record. A guest that is listed twice counts as running if either does.
-func (r *recorder) shownGuests() map[string]*ft.GuestStatus {
+func (r *recorder) shownGuests() map[string]*overview.GuestStatus {
 	byPair := r.record.ByPair()
-	shown := make(map[string]*ft.GuestStatus, len(r.status.Guests))
+	shown := make(map[string]*overview.GuestStatus, len(r.status.Guests))
 	for i := range r.status.Guests {
 		g := &r.status.Guests[i]
 		id := uptime.IDOf(g)
-		if old := byPair[g.Pair]; old != nil && (id == "" || g.State != ft.ServiceRunning) { // The UUID and the kind may be unreported.
+		if old := byPair[g.Pair]; old != nil && (id == "" || g.State != overview.ServiceRunning) { // The UUID and the kind may be unreported.
 			id = old.ID
 		}
-		if id != "" && (shown[id] == nil || shown[id].State != ft.ServiceRunning) {
+		if id != "" && (shown[id] == nil || shown[id].State != overview.ServiceRunning) {
 			shown[id] = g
 		}
 	}

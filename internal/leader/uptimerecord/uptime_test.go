@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/incident"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/events"
@@ -30,12 +31,12 @@ func newRecording(t *testing.T) *recording {
 }
 
 // shows lets the status have the given guests for 20 s.
-func (r *recording) shows(guests ...ft.GuestStatus) { r.showsFor(20, guests...) }
+func (r *recording) shows(guests ...overview.GuestStatus) { r.showsFor(20, guests...) }
 
-func (r *recording) showsFor(seconds int, guests ...ft.GuestStatus) {
+func (r *recording) showsFor(seconds int, guests ...overview.GuestStatus) {
 	for range seconds {
 		view := &ft.View{Leadership: ft.Leadership{Term: r.term}, Hosts: []ft.HostView{r.host}}
-		entry, _ := Update(r.now, leader.State{Ledger: r.ledger, Probes: r.probes}, view, &ft.Status{Guests: guests})
+		entry, _ := Update(r.now, leader.State{Ledger: r.ledger, Probes: r.probes}, view, &overview.Status{Guests: guests})
 		entry.Kind, entry.At = ledger.EntryObserved, r.now
 		entry.Events = append(entry.Events, events.OfPresence(r.now, &r.ledger, view)...)
 		if err := r.ledger.Apply(0, entry); err != nil {
@@ -66,14 +67,14 @@ func (r *recording) want(periods ...string) uptime.Account {
 	return accounts[0]
 }
 
-func shopIs(state ft.Service) ft.GuestStatus {
-	return ft.GuestStatus{Name: "shop", UUID: "u", Host: "a", State: state, Protection: ft.ProtectionLevelNone}
+func shopIs(state overview.Service) overview.GuestStatus {
+	return overview.GuestStatus{Name: "shop", UUID: "u", Host: "a", State: state, Protection: overview.ProtectionLevelNone}
 }
 
 func TestTheRecordSurvivesARenameAndADeletion(t *testing.T) {
 	r := newRecording(t)
-	r.shows(shopIs(ft.ServiceDown))
-	renamed := shopIs(ft.ServiceOff)
+	r.shows(shopIs(overview.ServiceDown))
+	renamed := shopIs(overview.ServiceOff)
 	renamed.Name = "store"
 	r.shows(renamed)
 	r.shows()
@@ -84,11 +85,11 @@ func TestTheRecordSurvivesARenameAndADeletion(t *testing.T) {
 
 func TestAnOutageBeginsWhenAHostWithoutAnAgentStopsAnswering(t *testing.T) {
 	r := newRecording(t)
-	r.shows(shopIs(ft.ServiceRunning))
+	r.shows(shopIs(overview.ServiceRunning))
 	r.hostIs(ft.StateDead, "1")
-	r.shows(shopIs(ft.ServiceUnknown))
+	r.shows(shopIs(overview.ServiceUnknown))
 	r.probes = r.probes.With("a", r.now, false)
-	r.shows(shopIs(ft.ServiceDown))
+	r.shows(shopIs(overview.ServiceDown))
 	r.want("unprotected 20", "unknown 20", "down 20")
 }
 
@@ -108,12 +109,12 @@ func TestAnUnprotectedGuestOfALostHost(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRecording(t)
 			r.ledger.Controls.Maintenance = tt.maintenance
-			r.shows(shopIs(ft.ServiceRunning))
+			r.shows(shopIs(overview.ServiceRunning))
 			r.hostIs(ft.StateDead, "1")
-			r.shows(shopIs(ft.ServiceDown))
+			r.shows(shopIs(overview.ServiceDown))
 			r.hostIs(ft.StateAlive, tt.boot)
-			r.shows(shopIs(ft.ServiceOff))
-			r.shows(shopIs(ft.ServiceRunning))
+			r.shows(shopIs(overview.ServiceOff))
+			r.shows(shopIs(overview.ServiceRunning))
 			r.want(tt.want...)
 			if got := incident.Of(r.ledger.Events); len(got) != tt.incidents {
 				t.Errorf("got %+v, want %d incidents", got, tt.incidents)
@@ -124,10 +125,10 @@ func TestAnUnprotectedGuestOfALostHost(t *testing.T) {
 
 func TestASiteThatWasShutDownInOrderIsNoIncident(t *testing.T) {
 	r := newRecording(t)
-	r.shows(shopIs(ft.ServiceOff))
+	r.shows(shopIs(overview.ServiceOff))
 	r.now = r.now.Add(time.Hour)
 	r.hostIs(ft.StateAlive, "2")
-	r.shows(shopIs(ft.ServiceOff))
+	r.shows(shopIs(overview.ServiceOff))
 	r.want("stopped 3640")
 	if got := incident.Of(r.ledger.Events); len(got) > 0 {
 		t.Errorf("got the incidents %+v", got)
@@ -148,12 +149,12 @@ func TestAnOutageSaysWhetherDataWasLost(t *testing.T) {
 		"only shared disks":          {ft.Failover{Shared: true}, false},
 		"restore point":              {ft.Failover{Restore: true}, true},
 	} {
-		r, guest := newRecording(t), shopIs(ft.ServiceDown)
-		guest.Pair, guest.Protection = "shop", ft.ProtectionLevelProtected
+		r, guest := newRecording(t), shopIs(overview.ServiceDown)
+		guest.Pair, guest.Protection = "shop", overview.ProtectionLevelProtected
 		r.shows(guest)
 		tt.failover.Phase, tt.failover.Ended = ft.FailoverDone, r.now
 		r.ledger.FailoverRecords = []ft.FailoverRecord{{Pair: "shop", Failover: &tt.failover}}
-		guest.State = ft.ServiceRunning
+		guest.State = overview.ServiceRunning
 		r.shows(guest)
 		if got := r.want("down 20").Periods[0].DataLost; got != tt.want {
 			t.Errorf("%s: got %v, want %v", name, got, tt.want)
@@ -172,10 +173,10 @@ func TestAChangeOfLeaderIsUnknownUnlessTheHostVouches(t *testing.T) {
 		"the agent was away":  {ft.Boot{ID: "1", Ago: time.Second}, 10},
 	} {
 		r := newRecording(t)
-		r.shows(shopIs(ft.ServiceRunning))
+		r.shows(shopIs(overview.ServiceRunning))
 		r.now = r.ledger.Uptime.Confirmed.Add(10 * time.Second)
 		r.term, r.host.Boot = 2, tt.boot
-		r.shows(shopIs(ft.ServiceRunning))
+		r.shows(shopIs(overview.ServiceRunning))
 		if got := r.ledger.Uptime.Read(r.began, r.now, r.now)[0].UnknownS; got != tt.unknown {
 			t.Errorf("%s: got %d s unknown, want %d", name, got, tt.unknown)
 		}
@@ -185,21 +186,21 @@ func TestAChangeOfLeaderIsUnknownUnlessTheHostVouches(t *testing.T) {
 func TestARollbackInTheRecord(t *testing.T) {
 	rollingBack := func(r *recording, failure string) {
 		r.host.Restores = []ft.RestoreProgress{{UUID: "u", Stage: ft.RestoreWriting, Error: failure}}
-		r.shows(shopIs(ft.ServiceDown))
+		r.shows(shopIs(overview.ServiceDown))
 		r.host.Restores = nil
 	}
 	t.Run("it ends an outage", func(t *testing.T) {
 		r := newRecording(t)
-		r.shows(shopIs(ft.ServiceDown))
+		r.shows(shopIs(overview.ServiceDown))
 		rollingBack(r, "")
-		r.shows(shopIs(ft.ServiceRunning))
+		r.shows(shopIs(overview.ServiceRunning))
 		if got := r.want("down 40", "unprotected 20").Periods[0]; !got.DataLost {
 			t.Errorf("got %+v, want lost data", got)
 		}
 	})
 	t.Run("it gets stuck", func(t *testing.T) {
 		r := newRecording(t)
-		r.shows(shopIs(ft.ServiceRunning))
+		r.shows(shopIs(overview.ServiceRunning))
 		rollingBack(r, "")
 		rollingBack(r, "the disk is full")
 		r.want("unprotected 20", "stopped 20", "down 20")
@@ -209,21 +210,21 @@ func TestARollbackInTheRecord(t *testing.T) {
 func TestAStartIsAnOutageOnlyIfItsPauseLasts(t *testing.T) {
 	for pause, want := range map[int][]string{0: {"stopped 20", "unprotected 20"}, 2: {"stopped 22", "unprotected 20"}, 20: {"stopped 20", "down 20", "unprotected 20"}} {
 		r := newRecording(t)
-		r.shows(shopIs(ft.ServiceOff))
+		r.shows(shopIs(overview.ServiceOff))
 		r.host.Guests = []ft.Guest{{UUID: "u", Health: &ft.ReplicationHealth{Paused: true}}}
-		r.showsFor(pause, shopIs(ft.ServiceDown))
+		r.showsFor(pause, shopIs(overview.ServiceDown))
 		r.host.Guests = nil
-		r.shows(shopIs(ft.ServiceRunning))
+		r.shows(shopIs(overview.ServiceRunning))
 		r.want(want...)
 	}
 }
 
 func TestAJointRollbackThatWaitsForALostHostIsAnOutage(t *testing.T) {
 	r := newRecording(t)
-	other := ft.GuestStatus{Name: "web", UUID: "w", Host: "lost", State: ft.ServiceDown}
-	r.shows(shopIs(ft.ServiceRunning), other)
+	other := overview.GuestStatus{Name: "web", UUID: "w", Host: "lost", State: overview.ServiceDown}
+	r.shows(shopIs(overview.ServiceRunning), other)
 	r.host.Restores = []ft.RestoreProgress{{UUID: "u", Stage: ft.RestoreStopping, JointProgress: ft.JointProgress{Members: []string{"u", "w"}, Waiting: true}}}
-	r.shows(shopIs(ft.ServiceOff), other)
+	r.shows(shopIs(overview.ServiceOff), other)
 	if got := r.ledger.Uptime.Read(r.began, r.now, r.now)[0]; got.DownS != 20 || got.StoppedS != 0 {
 		t.Errorf("got %+v, want 20 s down", got.Totals)
 	}
@@ -232,15 +233,15 @@ func TestAJointRollbackThatWaitsForALostHostIsAnOutage(t *testing.T) {
 func TestAGuestThatJoinsAReplicatedPairIsNotDeleted(t *testing.T) {
 	r := newRecording(t)
 	isDeleted := func() bool { return r.ledger.Uptime.Account(r.ledger.Uptime.Guest("u"), r.began, r.now, r.now).Deleted }
-	pair := ft.GuestStatus{Name: "shop", UUID: "u", Pair: "db", Kind: ft.MechanismReplicated.String(), Host: "a", State: ft.ServiceRunning}
-	r.shows(shopIs(ft.ServiceRunning))
+	pair := overview.GuestStatus{Name: "shop", UUID: "u", Pair: "db", Kind: ft.MechanismReplicated.String(), Host: "a", State: overview.ServiceRunning}
+	r.shows(shopIs(overview.ServiceRunning))
 	r.host.Guests = []ft.Guest{{UUID: "u", Pair: &ft.PairMetadata{Name: "db", Mechanism: ft.MechanismReplicated}}}
 	r.shows(pair)
 	if isDeleted() {
 		t.Error("the guest is deleted while it is in the pair")
 	}
 	r.host.Guests = nil
-	r.shows(shopIs(ft.ServiceRunning))
+	r.shows(shopIs(overview.ServiceRunning))
 	pair.UUID = "other"
 	r.shows(pair)
 	if !isDeleted() {
@@ -249,9 +250,9 @@ func TestAGuestThatJoinsAReplicatedPairIsNotDeleted(t *testing.T) {
 }
 
 func TestAnIncidentThatNoLeaderHasSeenSaysWhatWasOffAndWhenTheHostReturned(t *testing.T) {
-	r, stopped := newRecording(t), shopIs(ft.ServiceOff)
+	r, stopped := newRecording(t), shopIs(overview.ServiceOff)
 	stopped.Pair = "shop"
-	r.shows(stopped, ft.GuestStatus{Name: "web", UUID: "w", Host: "a", State: ft.ServiceRunning})
+	r.shows(stopped, overview.GuestStatus{Name: "web", UUID: "w", Host: "a", State: overview.ServiceRunning})
 	r.now = r.now.Add(time.Hour)
 	r.hostIs(ft.StateAlive, "2")
 	r.host.Boot.Ago = 10 * time.Minute

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/hostloss"
@@ -42,7 +43,7 @@ func (p *periods) begin(next uptime.Period) {
 }
 
 // firstChangeOf returns the change that adds a guest to the record.
-func (r *recorder) firstChangeOf(id string, g *ft.GuestStatus) uptime.Change {
+func (r *recorder) firstChangeOf(id string, g *overview.GuestStatus) uptime.Change {
 	blank := &uptime.Guest{Identity: uptime.Identity{ID: id}, Began: r.Now}
 	c := uptime.Change{Identity: identityOf(blank.Identity, g), Begun: []uptime.Period{r.periodOf(g)}, Backups: r.backupsOf(blank, g)}
 	if exposure, ok := r.State.Ledger.Compliance.Of(g.Pair); ok && r.record.Began.IsZero() {
@@ -53,7 +54,7 @@ func (r *recorder) firstChangeOf(id string, g *ft.GuestStatus) uptime.Change {
 }
 
 // identityOf returns a guest's identity, with the recorded values for what the status does not know.
-func identityOf(old uptime.Identity, g *ft.GuestStatus) uptime.Identity {
+func identityOf(old uptime.Identity, g *overview.GuestStatus) uptime.Identity {
 	if g.Host == "" && old.Name != "" {
 		return old
 	}
@@ -65,7 +66,7 @@ func identityOf(old uptime.Identity, g *ft.GuestStatus) uptime.Identity {
 }
 
 // changeOf returns what has happened to a guest that the record has.
-func (r *recorder) changeOf(old *uptime.Guest, g *ft.GuestStatus) uptime.Change {
+func (r *recorder) changeOf(old *uptime.Guest, g *overview.GuestStatus) uptime.Change {
 	p := periods{Change: uptime.Change{Identity: identityOf(old.Identity, g), Backups: r.backupsOf(old, g)}, current: old.Current}
 	next := r.periodOf(g)
 	if r.record.HasLapsed(r.Now) || r.wasUnwatched(old, g) {
@@ -94,7 +95,7 @@ func (r *recorder) changeOf(old *uptime.Guest, g *ft.GuestStatus) uptime.Change 
 
 // wasUnwatched reports whether the leader has changed, and the guest's host reports but cannot tell that the guest has run
 // meanwhile. The silence of a host is dated in another way.
-func (r *recorder) wasUnwatched(old *uptime.Guest, g *ft.GuestStatus) bool {
+func (r *recorder) wasUnwatched(old *uptime.Guest, g *overview.GuestStatus) bool {
 	if r.record.Term == r.update.Term || !r.isHeard(old.Host) || !old.Current.State.Runs() {
 		return false
 	}
@@ -103,8 +104,8 @@ func (r *recorder) wasUnwatched(old *uptime.Guest, g *ft.GuestStatus) bool {
 }
 
 // rollbackOf returns the rollback that keeps a guest from running, or nil.
-func (r *recorder) rollbackOf(g *ft.GuestStatus) *ft.RestoreProgress {
-	if g.State == ft.ServiceRunning || !r.isHeard(g.Host) {
+func (r *recorder) rollbackOf(g *overview.GuestStatus) *ft.RestoreProgress {
+	if g.State == overview.ServiceRunning || !r.isHeard(g.Host) {
 		return nil
 	}
 	restores := r.View.Host(g.Host).Restores
@@ -125,7 +126,7 @@ func (r *recorder) blocksRollback(uuid string) bool {
 	return !r.isHeard(member.Host) || slices.ContainsFunc(r.View.Host(member.Host).Restores, hasFailed)
 }
 
-func (r *recorder) isPausedByAgent(g *ft.GuestStatus) bool {
+func (r *recorder) isPausedByAgent(g *overview.GuestStatus) bool {
 	if !r.isHeard(g.Host) {
 		return false
 	}
@@ -151,7 +152,7 @@ func (r *recorder) stopBeforeStart(old *uptime.Guest) (stop uptime.Period, ok bo
 }
 
 // periodOf returns the period that begins now according to the status.
-func (r *recorder) periodOf(g *ft.GuestStatus) uptime.Period {
+func (r *recorder) periodOf(g *overview.GuestStatus) uptime.Period {
 	reason, _, _ := strings.Cut(g.Reason, ";") // The rest says what happens next.
 	p := uptime.Period{State: uptime.Unknown, From: r.Now, Cause: fmt.Sprintf("%.*s", causeMax, reason)}
 	record, rollback := r.State.Ledger.FailoverRecord(g.Pair), r.rollbackOf(g)
@@ -164,18 +165,18 @@ func (r *recorder) periodOf(g *ft.GuestStatus) uptime.Period {
 		p.State, p.Cause = uptime.Stopped, "it was rolled back"
 	case g.State.Rests():
 		p.State, p.Cause = uptime.Stopped, ""
-	case g.State == ft.ServiceDown && record.FailoverInProgress() && !record.LastKnown.Stopped.Accidental():
+	case g.State == overview.ServiceDown && record.FailoverInProgress() && !record.LastKnown.Stopped.Accidental():
 		return r.outageWith(record.Failover.From, r.Now)
-	case g.State == ft.ServiceDown && g.Host != "" && !r.isHeard(g.Host):
+	case g.State == overview.ServiceDown && g.Host != "" && !r.isHeard(g.Host):
 		return r.outageWith(g.Host, r.Now)
-	case g.State == ft.ServiceDown && r.State.Ledger.Controls.InMaintenance(g.Host):
+	case g.State == overview.ServiceDown && r.State.Ledger.Controls.InMaintenance(g.Host):
 		return r.outageWith(g.Host, r.Now)
-	case g.State == ft.ServiceDown && r.isPausedByAgent(g):
+	case g.State == overview.ServiceDown && r.isPausedByAgent(g):
 		p.State, p.Cause = uptime.Down, causePaused
-	case g.State == ft.ServiceDown:
+	case g.State == overview.ServiceDown:
 		p.State = uptime.Down
-	case g.State != ft.ServiceRunning, g.Pair == "" && !r.isHeard(g.Host):
-	case g.Protection == ft.ProtectionLevelProtected, g.Protection == ft.ProtectionLevelStandbyOnly:
+	case g.State != overview.ServiceRunning, g.Pair == "" && !r.isHeard(g.Host):
+	case g.Protection == overview.ProtectionLevelProtected, g.Protection == overview.ProtectionLevelStandbyOnly:
 		p.State, p.Cause = uptime.Protected, ""
 	default:
 		p.State = uptime.Unprotected
@@ -195,7 +196,7 @@ func lossOf(host ft.HostID) string { return "loss of " + string(host) }
 
 // addUnseenOutage adds an outage that the status does not show any more, or whose beginning no leader has seen: the guest's host
 // has booted, or the guest was failed over.
-func (r *recorder) addUnseenOutage(p *periods, old *uptime.Guest, g *ft.GuestStatus, next uptime.Period) {
+func (r *recorder) addUnseenOutage(p *periods, old *uptime.Guest, g *overview.GuestStatus, next uptime.Period) {
 	host := r.hosts[old.Host]
 	hasJustBooted := !host.Booted.Equal(r.record.Hosts[old.Host].Booted) && !host.Booted.IsZero()
 	hasBooted := hasJustBooted || p.current.State == uptime.Unknown && host.Booted.After(p.current.From)
@@ -219,14 +220,14 @@ func (r *recorder) addUnseenOutage(p *periods, old *uptime.Guest, g *ft.GuestSta
 }
 
 // addPresent adds the period that the status shows, unless the current one is the better description.
-func (r *recorder) addPresent(p *periods, old *uptime.Guest, g *ft.GuestStatus, next uptime.Period) {
+func (r *recorder) addPresent(p *periods, old *uptime.Guest, g *overview.GuestStatus, next uptime.Period) {
 	current := p.current
 	isDownWithHost := g.Pair == "" && current.State == uptime.Down && current.Cause == lossOf(g.Host)
 	switch {
 	case current.State == uptime.Absent:
 	case isDownWithHost && r.isHeard(g.Host) && !r.mayHaveBootedSince(g.Host, current.From):
 		p.begin(uptime.Period{State: uptime.Unknown, From: current.From, Cause: fmt.Sprintf("%s was unreachable", g.Host)})
-	case isDownWithHost && g.State == ft.ServiceOff: // Nobody has stopped it, and nobody has started it again.
+	case isDownWithHost && g.State == overview.ServiceOff: // Nobody has stopped it, and nobody has started it again.
 		return
 	case current.State == uptime.Down, current.State == uptime.Stopped:
 		if next.State == uptime.Unknown {
@@ -281,7 +282,7 @@ func (r *recorder) mayHaveBootedSince(host ft.HostID, t time.Time) bool {
 
 // failoverSince returns a guest's failover if it is in progress or has succeeded since a time, and otherwise nil. Drills and
 // switchovers do not count.
-func (r *recorder) failoverSince(g *ft.GuestStatus, t time.Time) *ft.Failover {
+func (r *recorder) failoverSince(g *overview.GuestStatus, t time.Time) *ft.Failover {
 	f := r.State.Ledger.FailoverRecord(g.Pair).Failover
 	if f == nil || f.Kind().Planned() || f.Phase == ft.FailoverFailed {
 		return nil

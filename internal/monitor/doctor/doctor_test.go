@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/doctor"
 )
@@ -18,7 +19,7 @@ var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 // six returns a healthy cluster: host-a to host-f, two in each of three racks.
 func six() wire.Round {
 	leader := ft.HostID("host-a")
-	r := wire.Round{Version: 1, By: "host-a", At: now, Status: &ft.Status{Leader: &leader, Term: 4, Level: ft.LevelRack, Auto: &ft.AutoStatus{Mode: "manual"}}}
+	r := wire.Round{Version: 1, By: "host-a", At: now, Status: &overview.Status{Leader: &leader, Term: 4, Level: ft.LevelRack, Auto: &overview.AutoStatus{Mode: "manual"}}}
 	var all []ft.HostID
 	for i := range 6 {
 		all = append(all, ft.HostID("host-"+string(rune('a'+i))))
@@ -68,11 +69,11 @@ func replicating(c func(int) *wire.Checkup, n int) {
 // mirroring adds the voters to the status, and web on host-a with its replica on host-c, and db the other way round.
 func mirroring(r *wire.Round, voters ...ft.HostID) {
 	for _, h := range r.Hosts {
-		r.Status.Hosts = append(r.Status.Hosts, ft.HostStatus{Host: ft.Host{Name: h.Host, Labels: h.Checkup.Labels}})
+		r.Status.Hosts = append(r.Status.Hosts, overview.HostStatus{Host: ft.Host{Name: h.Host, Labels: h.Checkup.Labels}})
 	}
-	a, c := &ft.InstanceStatus{Instance: ft.Instance{Host: "host-a"}}, &ft.InstanceStatus{Instance: ft.Instance{Host: "host-c"}}
-	r.Status.Pairs = []ft.PairStatus{{Name: "db", Mechanism: ft.MechanismMirror, Primary: c, Secondaries: []ft.InstanceStatus{*a}}, {Name: "web", Mechanism: ft.MechanismMirror, Primary: a, Secondaries: []ft.InstanceStatus{*c}}}
-	r.Status.Failover = &ft.FailoverTerms{Voters: voters}
+	a, c := &overview.InstanceStatus{Instance: ft.Instance{Host: "host-a"}}, &overview.InstanceStatus{Instance: ft.Instance{Host: "host-c"}}
+	r.Status.Pairs = []overview.PairStatus{{Name: "db", Mechanism: ft.MechanismMirror, Primary: c, Secondaries: []overview.InstanceStatus{*a}}, {Name: "web", Mechanism: ft.MechanismMirror, Primary: a, Secondaries: []overview.InstanceStatus{*c}}}
+	r.Status.Failover = &overview.FailoverTerms{Voters: voters}
 }
 
 // bad lists the findings that are not ok, as "severity code host".
@@ -476,7 +477,7 @@ func TestFindings(t *testing.T) {
 		},
 		{
 			name: "a label of the policy is missing, or misspelt", do: func(r *wire.Round, c func(int) *wire.Checkup) {
-				r.Status.Keys = []ft.KeyStatus{{Key: "power"}}
+				r.Status.Keys = []overview.KeyStatus{{Key: "power"}}
 				for i := range 4 {
 					c(i).Labels.More = "power=feed-A"
 				}
@@ -714,9 +715,9 @@ func TestADrainThatIsDone(t *testing.T) {
 		{"host-b", nil, "host-b is drained"},
 	} {
 		r := six()
-		instance := &ft.InstanceStatus{Instance: ft.Instance{Host: "host-a"}}
-		r.Status.Pairs = []ft.PairStatus{{Name: "x", Primary: instance}, {Name: "y", Secondaries: []ft.InstanceStatus{*instance}}}
-		r.Status.Hosts = []ft.HostStatus{{Host: ft.Host{Name: ft.HostID(tt.host)}, Others: tt.other}}
+		instance := &overview.InstanceStatus{Instance: ft.Instance{Host: "host-a"}}
+		r.Status.Pairs = []overview.PairStatus{{Name: "x", Primary: instance}, {Name: "y", Secondaries: []overview.InstanceStatus{*instance}}}
+		r.Status.Hosts = []overview.HostStatus{{Host: ft.Host{Name: ft.HostID(tt.host)}, Others: tt.other}}
 		r.Status.Controls = &ft.Controls{Drains: []ft.Control{{Target: tt.host}}}
 		var got []string
 		for _, f := range doctor.Examine(r) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/doctor"
 )
@@ -38,7 +38,7 @@ func TestNotesAboutCPUsNetworksAndHooks(t *testing.T) {
 		}},
 		{name: "a NAT network", want: []string{"warning network"}, text: "have no address hook: blog, web", change: func(r *wire.Round, _ *wire.Checkup) {
 			nat := []string{"the network default"}
-			r.Status.Guests = []ft.GuestStatus{{Name: "blog", LocalNetworks: nat}, {Name: "db"}, {Name: "web", LocalNetworks: nat}}
+			r.Status.Guests = []overview.GuestStatus{{Name: "blog", LocalNetworks: nat}, {Name: "db"}, {Name: "web", LocalNetworks: nat}}
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

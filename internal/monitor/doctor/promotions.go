@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -37,7 +38,7 @@ func checkPairsWithoutPromotion(r *examination) []Finding {
 	s := r.Status
 	var names []string
 	for i := range s.Guests {
-		if s.Guests[i].IfLost.Impact == ft.ImpactManual {
+		if s.Guests[i].IfLost.Impact == overview.ImpactManual {
 			names = append(names, s.Guests[i].Pair)
 		}
 	}

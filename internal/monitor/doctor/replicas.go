@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -32,7 +33,7 @@ func checkReplicaSets(r *examination) (all []Finding) {
 const votersForTwoLosses = 5
 
 // betterVoters returns the advice on what this cluster needs to keep a majority after two losses.
-func betterVoters(s *ft.Status) string {
+func betterVoters(s *overview.Status) string {
 	domains := map[ft.Domain]bool{}
 	for _, domain := range s.KnownDomains() {
 		if domain != "" {
@@ -40,7 +41,7 @@ func betterVoters(s *ft.Status) string {
 		}
 	}
 	voters := s.Failover.Voters
-	dead, _ := ft.VotersLost(voters, s.HostsByName(), func(ft.HostID) bool { return false })
+	dead, _ := overview.VotersLost(voters, s.HostsByName(), func(ft.HostID) bool { return false })
 	switch {
 	case len(s.Hosts) < votersForTwoLosses:
 		return fmt.Sprintf("this needs five voters, and the cluster has %s; add hosts or witnesses, or accept the risk", count(len(s.Hosts), "host"))

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -21,19 +22,21 @@ func TestTheAdviceOnVotersNamesWhatTheClusterLacks(t *testing.T) {
 		{racks: "12345", voters: 5, dead: "e", want: "bring the dead voters back"},
 		{racks: "1231245", voters: 5, want: "spread the voters"},
 	} {
-		s := ft.Status{Level: ft.LevelRack, Failover: &ft.FailoverTerms{}}
+		s := overview.Status{Level: ft.LevelRack, Failover: &overview.FailoverTerms{}}
 		for i, rack := range tt.racks {
 			h := ft.Host{Name: ft.HostID("abcdefg"[i : i+1]), Labels: ft.Labels{Rack: string(rack)}, State: ft.StateAlive}
 			if h.Name == tt.dead {
 				h.State = ft.StateDead
 			}
-			s.Hosts = append(s.Hosts, ft.HostStatus{Host: h, FaultDomain: h.Domain(s.Level)})
+			s.Hosts = append(s.Hosts, overview.HostStatus{Host: h, FaultDomain: h.Domain(s.Level)})
 			if i < tt.voters {
 				s.Failover.Voters = append(s.Failover.Voters, h.Name)
 			}
 		}
-		on := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
-		s.Pairs = []ft.PairStatus{{Name: "web", Primary: on("a"), Secondaries: []ft.InstanceStatus{*on("b"), *on("c")}}}
+		on := func(h ft.HostID) *overview.InstanceStatus {
+			return &overview.InstanceStatus{Instance: ft.Instance{Host: h}}
+		}
+		s.Pairs = []overview.PairStatus{{Name: "web", Primary: on("a"), Secondaries: []overview.InstanceStatus{*on("b"), *on("c")}}}
 		if got := checkReplicaSets(&examination{Round: wire.Round{Status: &s}}); len(got) != 1 || !strings.Contains(got[0].Do, tt.want) {
 			t.Errorf("%+v: got %+v", tt, got)
 		}

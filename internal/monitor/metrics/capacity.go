@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -34,7 +35,7 @@ var headroomMetric = metric{
 }
 
 // pairsLackingCapacity returns the names of the pairs whose guests are degraded because a replica's host could not start them.
-func pairsLackingCapacity(s *ft.Status) map[string]bool {
+func pairsLackingCapacity(s *overview.Status) map[string]bool {
 	pairs, lacking := s.PairsByName(), map[string]bool{}
 	for i := range s.Guests {
 		if g := &s.Guests[i]; summary.LacksCapacity(g, pairs[g.Pair]) {

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/relay"
 )
 
@@ -27,22 +28,22 @@ func full(context.Context) Sample {
 			{Attachment: relay.Attachment{Pair: "p"}, Replicas: []relay.Replica{{StalledFor: 2 * time.Second}, {StalledFor: time.Second}}},
 		}},
 		Cluster: &Cluster{
-			Status: ft.Status{
-				Level: ft.LevelRack, Matrix: ft.StatusMatrix{Cells: [][]int{{1}}}, Keys: []ft.KeyStatus{{Key: "power", Shared: 1}},
-				Hosts: []ft.HostStatus{{
+			Status: overview.Status{
+				Level: ft.LevelRack, Matrix: overview.StatusMatrix{Cells: [][]int{{1}}}, Keys: []overview.KeyStatus{{Key: "power", Shared: 1}},
+				Hosts: []overview.HostStatus{{
 					Host: ft.Host{Name: "h1", Labels: ft.Labels{Rack: "r1"}, Free: ft.Resources{CPU: 1, MemoryMiB: 2, DiskGiB: 3, NICMbps: 4}}, FaultDomain: "r1",
-					Usage: &ft.HostUsage{Used: ft.Compute{MemoryMiB: 5}, Reserved: ft.Compute{MemoryMiB: 1}, Free: ft.Compute{CPU: 1, MemoryMiB: 2}},
+					Usage: &overview.HostUsage{Used: ft.Compute{MemoryMiB: 5}, Reserved: ft.Compute{MemoryMiB: 1}, Free: ft.Compute{CPU: 1, MemoryMiB: 2}},
 				}},
 				Headroom: &ft.Compute{MemoryMiB: 1},
-				Pairs: []ft.PairStatus{
+				Pairs: []overview.PairStatus{
 					{Name: "a\"b\n\xff", Status: ft.PairCompliant, Protection: &ft.PairProtection{State: ft.ProtectionSeeding, Verified: &ft.Verification{Began: time.Unix(2e9, 0), Ended: time.Unix(3e9, 0), DifferentBytes: 512}}},
-					{Name: "p", Mechanism: ft.MechanismCOLO, Primary: &ft.InstanceStatus{}, Secondaries: []ft.InstanceStatus{{}}, Protection: &ft.PairProtection{}},
-					{Name: "gone", Lost: ft.LostBoth},
-					{Name: "backup", Mechanism: ft.MechanismMirror, Primary: &ft.InstanceStatus{}, Status: ft.PairUnprotected, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}},
+					{Name: "p", Mechanism: ft.MechanismCOLO, Primary: &overview.InstanceStatus{}, Secondaries: []overview.InstanceStatus{{}}, Protection: &ft.PairProtection{}},
+					{Name: "gone", Lost: overview.LostBoth},
+					{Name: "backup", Mechanism: ft.MechanismMirror, Primary: &overview.InstanceStatus{}, Status: ft.PairUnprotected, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}},
 				},
-				Guests: []ft.GuestStatus{{Name: "a\"b\n\xff", State: ft.ServiceDown}, {Name: "twice"}, {Name: "twice", Pair: "p", LagS: 1, Archived: []ft.Archived{{Archive: "far", Last: time.Unix(1, 0), AgeS: 70}}, Copies: []ft.HostID{"a"}, Rule: &ft.RuleProgress{Stage: ft.RuleCopying}}}, GuestCount: &ft.GuestCount{Guests: 3, Down: 1},
+				Guests: []overview.GuestStatus{{Name: "a\"b\n\xff", State: overview.ServiceDown}, {Name: "twice"}, {Name: "twice", Pair: "p", LagS: 1, Archived: []ft.Archived{{Archive: "far", Last: time.Unix(1, 0), AgeS: 70}}, Copies: []ft.HostID{"a"}, Rule: &overview.RuleProgress{Stage: ft.RuleCopying}}}, GuestCount: &overview.GuestCount{Guests: 3, Down: 1},
 				Alarms: []ft.Alarm{{Code: ft.AlarmRule}},
-				Groups: []ft.GroupStatus{{Name: "db", Running: 2, Status: ft.PairNonCompliant}},
+				Groups: []overview.GroupStatus{{Name: "db", Running: 2, Status: ft.PairNonCompliant}},
 			},
 			Exposures: []ft.PairExposure{{Pair: "p", UnprotectedS: 2, MovesUnprotectedMS: 500}},
 			NPlusOne:  map[string]bool{"rack=r1": true},
@@ -183,10 +184,10 @@ func TestAVerificationEndsWithItsReplica(t *testing.T) {
 		want      bool
 	}{{"host-b", 0, true}, {"host-c", 0, false}, {"host-c", 512, true}}
 	for _, tt := range tests {
-		p := ft.PairStatus{Name: "web", Secondaries: []ft.InstanceStatus{{}}, Protection: &ft.PairProtection{Verified: &ft.Verification{Replica: "host-b", DifferentBytes: tt.different}}}
+		p := overview.PairStatus{Name: "web", Secondaries: []overview.InstanceStatus{{}}, Protection: &ft.PairProtection{Verified: &ft.Verification{Replica: "host-b", DifferentBytes: tt.different}}}
 		p.FirstSecondary().Host = tt.replica
 		var c Cluster
-		c.Status.Pairs = []ft.PairStatus{p}
+		c.Status.Pairs = []overview.PairStatus{p}
 		got := false
 		ofVerified(func(*ft.Verification) float64 { return 0 })(&c, func(float64, ...string) { got = true })
 		if got != tt.want {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/relay"
 )
 
@@ -39,7 +40,7 @@ type Voter struct {
 
 // Cluster is the leader's evaluation of the cluster at one moment. ftctl status shows the same evaluation.
 type Cluster struct {
-	Status ft.Status
+	Status overview.Status
 	// Exposures says how long each pair in Status has been without protection, up to now.
 	Exposures []ft.PairExposure
 	// Held is true if no move of the running plan may start at present.

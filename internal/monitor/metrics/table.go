@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/relay"
 )
@@ -185,7 +186,7 @@ var table = []metric{
 		help: "1 while an instance of the pair is lost with its host; the label says which: primary, secondary or both. Absent for other pairs.",
 		ofCluster: func(c *Cluster, put put) {
 			for i := range c.Status.Pairs {
-				if p := &c.Status.Pairs[i]; p.Lost != ft.LostNothing {
+				if p := &c.Status.Pairs[i]; p.Lost != overview.LostNothing {
 					put(1, p.Name, p.Lost.String())
 				}
 			}
@@ -267,7 +268,7 @@ var table = []metric{
 	{
 		name: "ftagent_stopped_guest_copies", labels: []string{"pair"},
 		help:      "Number of hosts that have the current data of a mirrored guest that is shut off, including its own host.",
-		ofCluster: ofStopped(func(g *ft.GuestStatus) int { return len(g.Copies) }),
+		ofCluster: ofStopped(func(g *overview.GuestStatus) int { return len(g.Copies) }),
 	},
 	{
 		name: "ftagent_stopped_guest_copies_wanted", labels: []string{"pair"},
@@ -414,7 +415,7 @@ func longestWait(g relay.Guest) (seconds float64) {
 
 // inOneDomain counts the pairs that have all their instances in one fault domain. The diagonal of the matrix counts a guest
 // once for each replica in its own domain, so the sum is corrected for guests with several replicas.
-func inOneDomain(s *ft.Status) (n int) {
+func inOneDomain(s *overview.Status) (n int) {
 	for i := range s.Matrix.Cells {
 		n += s.Matrix.Cells[i][i]
 	}
@@ -459,9 +460,9 @@ func ofReplicas(of func(summary.Set) int) func(*Cluster, put) {
 }
 
 // ofStopped returns a source with one series for each mirrored guest that is shut off.
-func ofStopped(of func(*ft.GuestStatus) int) func(*Cluster, put) {
+func ofStopped(of func(*overview.GuestStatus) int) func(*Cluster, put) {
 	return func(c *Cluster, put put) {
-		for _, g := range summary.Where(&c.Status, func(g *ft.GuestStatus) bool { return g.Copies != nil }) {
+		for _, g := range summary.Where(&c.Status, func(g *overview.GuestStatus) bool { return g.Copies != nil }) {
 			put(float64(of(g)), g.Pair)
 		}
 	}
@@ -501,17 +502,17 @@ func collectPairCounts(c *Cluster, put put) {
 // domainFreeMetric returns a metric for the free amount of a resource in each fault domain. scale converts the resource to the metric's
 // unit.
 func domainFreeMetric(unit, what string, of func(ft.Resources) int64, scale float64) metric {
-	return capacity("ftagent_fault_domain_free_"+unit, "Free "+what+" for guests", func(h *ft.HostStatus) float64 { return float64(max(0, of(h.Unreserved()))) * scale })
+	return capacity("ftagent_fault_domain_free_"+unit, "Free "+what+" for guests", func(h *overview.HostStatus) float64 { return float64(max(0, of(h.Unreserved()))) * scale })
 }
 
 // domainTotalMetric returns a metric for the total amount of a resource in each fault domain. scale converts the resource to the
 // metric's unit.
 func domainTotalMetric(unit, what string, of func(ft.Resources) int64, scale float64) metric {
-	return capacity("ftagent_fault_domain_"+unit, "Total "+what+" for guests", func(h *ft.HostStatus) float64 { return float64(of(h.Capacity)) * scale })
+	return capacity("ftagent_fault_domain_"+unit, "Total "+what+" for guests", func(h *overview.HostStatus) float64 { return float64(of(h.Capacity)) * scale })
 }
 
 // capacity returns a metric that sums a value over the hosts of each fault domain. Dead and unlabelled hosts are excluded.
-func capacity(name, help string, of func(*ft.HostStatus) float64) metric {
+func capacity(name, help string, of func(*overview.HostStatus) float64) metric {
 	return metric{name: name, labels: []string{"fault_domain"}, help: help + ", on hosts that are not dead.", ofCluster: func(c *Cluster, put put) {
 		sum := map[ft.Domain]float64{}
 		for i, d := range c.Status.KnownDomains() {

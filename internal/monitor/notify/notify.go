@@ -22,19 +22,20 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Message is a notification. It lists the problems that have begun or ended since the previous notification.
 type Message struct {
-	Version  int            `json:"version"`
-	Cluster  string         `json:"cluster,omitempty"` // ID of the cluster
-	By       ft.HostID      `json:"by"`                // the leader, or the host or archive that cannot reach a leader
-	At       time.Time      `json:"at"`                // when the message was sent, by the clock of `by`
-	Severity ft.Severity    `json:"severity"`          // the highest severity in `began`
-	Title    string         `json:"title"`             // a summary in one line
-	Began    []ft.Condition `json:"began"`             // the problems that began since the last message
-	Over     []string       `json:"over"`              // the keys of the problems that ended since the last message
-	Guests   *ft.GuestCount `json:"guests,omitempty"`  // the current number of guests by state and protection
+	Version  int                  `json:"version"`
+	Cluster  string               `json:"cluster,omitempty"` // ID of the cluster
+	By       ft.HostID            `json:"by"`                // the leader, or the host or archive that cannot reach a leader
+	At       time.Time            `json:"at"`                // when the message was sent, by the clock of `by`
+	Severity ft.Severity          `json:"severity"`          // the highest severity in `began`
+	Title    string               `json:"title"`             // a summary in one line
+	Began    []ft.Condition       `json:"began"`             // the problems that began since the last message
+	Over     []string             `json:"over"`              // the keys of the problems that ended since the last message
+	Guests   *overview.GuestCount `json:"guests,omitempty"`  // the current number of guests by state and protection
 	// Labelled lists, by the key of a problem, the severity labels under which Alertmanager may already have it. For a key that
 	// is not in the map, any label is possible.
 	Labelled map[string][]string `json:"-"`

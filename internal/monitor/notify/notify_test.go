@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 func message() Message {
@@ -139,7 +140,7 @@ func TestProgram(t *testing.T) {
 
 // A dead host is one line for people, whatever it has caused. Guests without protection are counted.
 func TestOneCauseIsOneLine(t *testing.T) {
-	m := Message{Guests: &ft.GuestCount{Guests: 9, Down: 1, Unprotected: 4}, Began: []ft.Condition{
+	m := Message{Guests: &overview.GuestCount{Guests: 9, Down: 1, Unprotected: 4}, Began: []ft.Condition{
 		{Key: "host/b/dead", Severity: ft.SeverityCritical, Text: "b is dead; down: web"},
 		{Key: "pair/web/down", Severity: ft.SeverityCritical, Text: "web is down", Cause: "host/b/dead"},
 	}}

@@ -12,13 +12,14 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/ft/wire"
 )
 
 // Build returns the report that a request asks for.
-func Build(request published.ReportRequest, record uptime.Record, status *ft.Status, now time.Time) (published.Report, error) {
+func Build(request published.ReportRequest, record uptime.Record, status *overview.Status, now time.Time) (published.Report, error) {
 	now = now.Truncate(time.Second).UTC()
 	from, to, err := rangeOf(request, now)
 	if err != nil {
@@ -28,15 +29,15 @@ func Build(request published.ReportRequest, record uptime.Record, status *ft.Sta
 	if status.Leader != nil {
 		r.Leader = string(*status.Leader)
 	}
-	byID := make(map[string]*ft.GuestStatus, len(status.Guests))
-	byPair := make(map[string]*ft.GuestStatus, len(status.Guests))
+	byID := make(map[string]*overview.GuestStatus, len(status.Guests))
+	byPair := make(map[string]*overview.GuestStatus, len(status.Guests))
 	for i := range status.Guests {
 		g := &status.Guests[i]
 		byID[uptime.IDOf(g)] = g
 		byPair[g.Pair] = g
 	}
 	delete(byPair, "")
-	isListed := map[*ft.GuestStatus]bool{}
+	isListed := map[*overview.GuestStatus]bool{}
 	accounts := record.Read(from, to, now)
 	recorded := make(map[string]*uptime.Account, len(accounts))
 	for i := range accounts {
@@ -82,7 +83,7 @@ func countedTwice(accounts map[string]*uptime.Account) int {
 }
 
 // reportedGuest combines the record of a guest with its status, which is nil if the status does not list the guest.
-func reportedGuest(account uptime.Account, status *ft.GuestStatus, now time.Time) published.ReportedGuest {
+func reportedGuest(account uptime.Account, status *overview.GuestStatus, now time.Time) published.ReportedGuest {
 	g := published.ReportedGuest{
 		ID: account.ID, Name: account.Name, Deleted: account.Deleted && status == nil, PartOf: account.Joined, From: account.From,
 		Uptime: published.Uptime{
@@ -128,8 +129,8 @@ func reportedGuest(account uptime.Account, status *ft.GuestStatus, now time.Time
 func hasEnded(g *published.ReportedGuest) bool { return g.Deleted || g.PartOf != "" }
 
 // isProtected reports whether a guest is protected, or will be when it is started.
-func isProtected(g *ft.GuestStatus) bool {
-	return g.Protection == ft.ProtectionLevelProtected || g.Protection == ft.ProtectionLevelInactive
+func isProtected(g *overview.GuestStatus) bool {
+	return g.Protection == overview.ProtectionLevelProtected || g.Protection == overview.ProtectionLevelInactive
 }
 
 // availablePercent returns nil if a guest was never expected to run. Unknown time counts as not available. The result is rounded

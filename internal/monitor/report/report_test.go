@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/monitor/report"
 	"ftagent/internal/monitor/report/reporttest"
@@ -19,7 +20,7 @@ const day = 24 * time.Hour
 
 var now = time.Date(2027, 2, 1, 0, 0, 0, 0, time.UTC)
 
-func build(t *testing.T, request published.ReportRequest, record uptime.Record, status *ft.Status) *published.Report {
+func build(t *testing.T, request published.ReportRequest, record uptime.Record, status *overview.Status) *published.Report {
 	t.Helper()
 	r, err := report.Build(request, record, status, now)
 	if err != nil {
@@ -52,7 +53,7 @@ func TestAvailability(t *testing.T) {
 	} {
 		g := &uptime.Guest{Identity: uptime.Identity{ID: "1"}, Began: now.Add(-test.age), Periods: test.periods, Current: ago(uptime.Protected, 0, 0)}
 		record := uptime.Record{Began: g.Began, Confirmed: now.Add(-test.silence), Guests: []*uptime.Guest{g}}
-		r := build(t, report.Since(now.Add(-365*day)), record, &ft.Status{})
+		r := build(t, report.Since(now.Add(-365*day)), record, &overview.Status{})
 		if got, total := report.Percent(r.Guests[0].Uptime), report.Percent(r.Total.Uptime); got != test.want || total != test.want {
 			t.Errorf("%s: the guest has %s and the total is %s, want %s", test.name, got, total, test.want)
 		}
@@ -62,7 +63,7 @@ func TestAvailability(t *testing.T) {
 func TestGuestsWithoutProtectionOrBackupsComeFirst(t *testing.T) {
 	record, status := reporttest.Cluster(8, 30, now)
 	record.Guests[0].Current = ago(uptime.Absent, 60, 0) // web is deleted, and another guest has its name
-	status.Guests[0] = ft.GuestStatus{Name: "web", UUID: "new", Protection: ft.ProtectionLevelSyncing}
+	status.Guests[0] = overview.GuestStatus{Name: "web", UUID: "new", Protection: overview.ProtectionLevelSyncing}
 	record.Guests[4].Pair = "windows" // No host reports the UUID of Windows 10.
 	status.Guests[4].UUID, status.Guests[4].Pair = "", "windows"
 	r := build(t, published.ReportRequest{}, record, status)
@@ -129,7 +130,7 @@ func TestWrongRangesAreRefused(t *testing.T) {
 		{From: "2027-03-01T00:00:00Z", To: "2027-04-01T00:00:00Z"}: "in the future",
 		{From: "2027-01-02T00:00:00Z", To: "2027-01-01T00:00:00Z"}: "would end before it begins",
 	} {
-		if _, err := report.Build(request, uptime.Record{}, &ft.Status{}, now); !ft.HasCode(err, ft.FaultInput) || !strings.Contains(err.Error(), want) {
+		if _, err := report.Build(request, uptime.Record{}, &overview.Status{}, now); !ft.HasCode(err, ft.FaultInput) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: got %v, want %q", request, err, want)
 		}
 	}
@@ -216,7 +217,7 @@ func TestAReplicatedPairAndItsGuestsCountOnce(t *testing.T) {
 	}
 	want := func(request published.ReportRequest, guests int, rows ...string) {
 		t.Helper()
-		r := build(t, request, record, &ft.Status{})
+		r := build(t, request, record, &overview.Status{})
 		var got []string
 		for _, g := range r.Guests {
 			g.From = r.From // Remark would say since when the guest is recorded.

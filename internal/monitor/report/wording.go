@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/uptime"
 )
 
@@ -105,8 +106,8 @@ const mayBeLost = "data may be lost"
 // Warnings returns the reasons why a guest is listed first.
 func Warnings(g *published.ReportedGuest) (all []string) {
 	if g.WithoutProtection {
-		switch ft.ProtectionLevel(g.Protection) {
-		case ft.ProtectionLevelDegraded, ft.ProtectionLevelSyncing, ft.ProtectionLevelSuspended, ft.ProtectionLevelStandbyOnly:
+		switch overview.ProtectionLevel(g.Protection) {
+		case overview.ProtectionLevelDegraded, overview.ProtectionLevelSyncing, overview.ProtectionLevelSuspended, overview.ProtectionLevelStandbyOnly:
 			all = append(all, g.Protection)
 		default:
 			all = append(all, "no protection")

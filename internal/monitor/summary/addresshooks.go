@@ -5,10 +5,11 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // addressHooks describes the state of a guest's address hook on each host that has one.
-func addressHooks(g *ft.GuestStatus) (all []Detail) {
+func addressHooks(g *overview.GuestStatus) (all []Detail) {
 	for _, hook := range g.AddressHooks {
 		var state string
 		switch {
@@ -30,7 +31,7 @@ func addressHooks(g *ft.GuestStatus) (all []Detail) {
 
 // networkText says what a change of host means for the clients of a guest that has no address hook, unless the
 // reason for its state already does.
-func networkText(g *ft.GuestStatus) string {
+func networkText(g *overview.GuestStatus) string {
 	if g.NoClients {
 		return "no client needs its address, as its owner has stated"
 	}

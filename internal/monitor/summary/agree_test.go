@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/decide"
@@ -19,7 +20,7 @@ import (
 
 // In every situation, each reader says of the guest what its line in the status says.
 func TestAllReadersAgree(t *testing.T) {
-	readers := map[string]func(*testing.T, *world, *ft.Status){
+	readers := map[string]func(*testing.T, *world, *overview.Status){
 		"metrics": metricsAgree, "conditions": conditionsAgree, "drill": drillAgrees, "page": lossAgrees, "step": stepAgrees,
 	}
 	for _, tt := range situations() {
@@ -34,7 +35,7 @@ func TestAllReadersAgree(t *testing.T) {
 	}
 }
 
-func scrape(t *testing.T, s *ft.Status) string {
+func scrape(t *testing.T, s *overview.Status) string {
 	t.Helper()
 	m, err := metrics.New(func(context.Context) metrics.Sample { return metrics.Sample{Cluster: &metrics.Cluster{Status: *s}} })
 	if err != nil {
@@ -47,15 +48,15 @@ func scrape(t *testing.T, s *ft.Status) string {
 	return string(text)
 }
 
-func metricsAgree(t *testing.T, _ *world, s *ft.Status) {
+func metricsAgree(t *testing.T, _ *world, s *overview.Status) {
 	g, text := &s.Guests[0], scrape(t, s)
 	for line, want := range map[string]bool{
 		fmt.Sprintf(`ftagent_cluster_guests{status=%q} 1`, summary.DisplayStateOf(g)): true,
 		fmt.Sprintf(`protection=%q,state=%q`, g.Protection, g.State):                  true,
-		`ftagent_pair_off{pair="web"} 1`:                                              g.Protection == ft.ProtectionLevelInactive,
-		fmt.Sprintf(`ftagent_stopped_guest_copies{pair="web"} %d`, len(g.Copies)):     g.State == ft.ServiceOff,
-		`ftagent_pair_suspended{pair="web"} 1`:                                        g.Protection == ft.ProtectionLevelSuspended,
-		`ftagent_pair_exposed{pair="web"} 1`:                                          g.IfLost.Impact == ft.ImpactLost && s.Pairs[0].Status == ft.PairCompliant,
+		`ftagent_pair_off{pair="web"} 1`:                                              g.Protection == overview.ProtectionLevelInactive,
+		fmt.Sprintf(`ftagent_stopped_guest_copies{pair="web"} %d`, len(g.Copies)):     g.State == overview.ServiceOff,
+		`ftagent_pair_suspended{pair="web"} 1`:                                        g.Protection == overview.ProtectionLevelSuspended,
+		`ftagent_pair_exposed{pair="web"} 1`:                                          g.IfLost.Impact == overview.ImpactLost && s.Pairs[0].Status == ft.PairCompliant,
 	} {
 		if got := strings.Contains(text, line); got != want {
 			t.Errorf("%s: got %v, want %v", line, got, want)
@@ -63,16 +64,16 @@ func metricsAgree(t *testing.T, _ *world, s *ft.Status) {
 	}
 }
 
-func conditionsAgree(t *testing.T, _ *world, s *ft.Status) {
+func conditionsAgree(t *testing.T, _ *world, s *overview.Status) {
 	g := &s.Guests[0]
 	got := slices.DeleteFunc(summary.Conditions(s, now), func(c ft.Condition) bool { return c.Kind != ft.ConditionPair })
-	troubled := summary.Troubled(g, false) && g.Protection != ft.ProtectionLevelSuspended
-	if len(got) > 0 != troubled || troubled && (got[0].Key == "pair/web/down") != (g.State == ft.ServiceDown) {
+	troubled := summary.Troubled(g, false) && g.Protection != overview.ProtectionLevelSuspended
+	if len(got) > 0 != troubled || troubled && (got[0].Key == "pair/web/down") != (g.State == overview.ServiceDown) {
 		t.Errorf("got %+v for a guest that is %s", got, summary.DisplayStateOf(g))
 	}
 }
 
-func drillAgrees(t *testing.T, w *world, s *ft.Status) {
+func drillAgrees(t *testing.T, w *world, s *overview.Status) {
 	_, v := w.bare()
 	survey, err := planner.DrillAll(v.Snapshot, ft.LevelHost, planner.DrillOptions{Status: s})
 	if err != nil {
@@ -88,14 +89,14 @@ func drillAgrees(t *testing.T, w *world, s *ft.Status) {
 		if !survey.NPlusOne || ofB.Outage.Harmed() {
 			t.Errorf("a guest that is %s is harmed: %q, %+v", g.State, survey.Why, ofB.Outage)
 		}
-	case g.State != ft.ServiceRunning:
-	case ofB.OK() != (impact == ft.ImpactRestarts), (ofB.Pairs[0].RunsOn == "") != (impact == ft.ImpactLost), survey.NPlusOne && !ofB.OK():
+	case g.State != overview.ServiceRunning:
+	case ofB.OK() != (impact == overview.ImpactRestarts), (ofB.Pairs[0].RunsOn == "") != (impact == overview.ImpactLost), survey.NPlusOne && !ofB.OK():
 		t.Errorf("got %+v and N+1 %v for the fate %s", ofB, survey.NPlusOne, impact)
 	}
 }
 
-func lossAgrees(t *testing.T, _ *world, s *ft.Status) {
-	var got ft.IfLost
+func lossAgrees(t *testing.T, _ *world, s *overview.Status) {
+	var got overview.IfLost
 	for _, f := range summary.Loss(s, []ft.HostID{"b"}) {
 		got = f.IfLost
 	}
@@ -105,10 +106,10 @@ func lossAgrees(t *testing.T, _ *world, s *ft.Status) {
 }
 
 // stepAgrees checks that the leader offers the failovers that the status advises, and keeps its promise when the guest's host dies.
-func stepAgrees(t *testing.T, w *world, s *ft.Status) {
+func stepAgrees(t *testing.T, w *world, s *overview.Status) {
 	g := &s.Guests[0]
-	want := slices.Contains([]ft.Recovery{ft.RecoveryConfirm, ft.RecoveryCheck, ft.RecoveryForce}, g.Recovery)
-	if g.IfLost.Impact == ft.ImpactRestarts || g.State.Rests() {
+	want := slices.Contains([]overview.Recovery{overview.RecoveryConfirm, overview.RecoveryCheck, overview.RecoveryForce}, g.Recovery)
+	if g.IfLost.Impact == overview.ImpactRestarts || g.State.Rests() {
 		w.kill("b")
 		want = !g.State.Rests()
 	}
@@ -180,7 +181,7 @@ func TestTheHostOfANewReplicaHasTimeToConfirmIt(t *testing.T) {
 	w := newWorld()
 	own, replica := w.mirror("web", "b", "d")
 	own.Health.For, replica.Health.Mode = time.Second, "none"
-	if g := w.status().Guests[0]; g.Protection != ft.ProtectionLevelProtected {
+	if g := w.status().Guests[0]; g.Protection != overview.ProtectionLevelProtected {
 		t.Errorf("got %s (%s), want protected", g.Protection, g.Reason)
 	}
 }

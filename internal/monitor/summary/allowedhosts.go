@@ -5,10 +5,11 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // hostChoices describes where a guest should run, and where it may run. p is nil for a guest that is in no pair.
-func hostChoices(s *ft.Status, g *ft.GuestStatus, p *ft.PairStatus) []Detail {
+func hostChoices(s *overview.Status, g *overview.GuestStatus, p *overview.PairStatus) []Detail {
 	preferred := placeOf(s, g.PreferredHost)
 	h := s.HostsByName()[g.PreferredHost]
 	isExcluded := h != nil && !g.AllowedHosts.Permits(&h.Host)
@@ -26,7 +27,7 @@ func hostChoices(s *ft.Status, g *ft.GuestStatus, p *ft.PairStatus) []Detail {
 }
 
 // knownHosts returns the hosts of a status that are not forgotten.
-func knownHosts(s *ft.Status) (hosts []ft.Host) {
+func knownHosts(s *overview.Status) (hosts []ft.Host) {
 	for i := range s.Hosts {
 		h := &s.Hosts[i].Host
 		if s.Controls == nil || !s.Controls.Forgot(h.Name) {

@@ -4,11 +4,12 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
 // backupDetails describes a guest's restore points and its scheduled test boots.
-func backupDetails(g *ft.GuestStatus) []Detail {
+func backupDetails(g *overview.GuestStatus) []Detail {
 	all := []Detail{{"last test boot", testBoot(g.TestBoot)}}
 	if g.NoPoints != "" {
 		all = append(all, Detail{"last backup", "it gets no restore points, because " + g.NoPoints})

@@ -4,18 +4,19 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reserve"
 )
 
 // AddCapacity adds to a status what each host uses and reserves, which replicas could not start their guests, and how much more
 // the cluster can hold. The status must have been built from the snapshot. Call it before the guests are assessed, because a
 // shortage degrades them.
-func AddCapacity(s *ft.Status, snapshot ft.Snapshot) {
+func AddCapacity(s *overview.Status, snapshot ft.Snapshot) {
 	reserves := reserve.Of(snapshot)
 	for i := range s.Hosts {
 		h := reserves.Host(s.Hosts[i].Name)
 		if usage := h.Usage(); !usage.Capacity.IsZero() {
-			s.Hosts[i].Usage = &ft.HostUsage{Used: usage.Used, Reserved: usage.Reserved, Free: usage.Free, WorstDomain: h.WorstDomain()}
+			s.Hosts[i].Usage = &overview.HostUsage{Used: usage.Used, Reserved: usage.Reserved, Free: usage.Free, WorstDomain: h.WorstDomain()}
 		}
 	}
 	pairs := s.PairsByName()
@@ -28,7 +29,7 @@ func AddCapacity(s *ft.Status, snapshot ft.Snapshot) {
 
 // Headroom says how much more the cluster can hold and still survive any one failure. It returns an empty string
 // if the status does not say.
-func Headroom(s *ft.Status) string {
+func Headroom(s *overview.Status) string {
 	if s.Headroom == nil {
 		return ""
 	}
@@ -40,7 +41,7 @@ func Headroom(s *ft.Status) string {
 		shown.MemoryMiB -= shown.MemoryMiB % 1024
 	}
 	text := fmt.Sprintf("up to %v for new guests that survive the loss of any one %v", shown, s.Level)
-	if len(Where(s, func(g *ft.GuestStatus) bool { return DisplayStateOf(g) == Unprotected })) > 0 {
+	if len(Where(s, func(g *overview.GuestStatus) bool { return DisplayStateOf(g) == Unprotected })) > 0 {
 		text += "; nothing is reserved for unprotected guests"
 	}
 	return text
@@ -48,6 +49,6 @@ func Headroom(s *ft.Status) string {
 
 // LacksCapacity reports whether a guest is degraded, and a host of its replicas could not start it. p is the guest's pair, and
 // may be nil.
-func LacksCapacity(g *ft.GuestStatus, p *ft.PairStatus) bool {
+func LacksCapacity(g *overview.GuestStatus, p *overview.PairStatus) bool {
 	return DisplayStateOf(g) == Degraded && p != nil && len(p.Shortages) > 0
 }

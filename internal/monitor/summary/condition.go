@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -18,7 +19,7 @@ import (
 
 // Conditions returns all current problems of a cluster, each with its severity and its remedy. Critical incidents come first, and
 // the rest is sorted by severity. A condition that an incident already describes has the incident's key as its Cause.
-func Conditions(s *ft.Status, now time.Time) []ft.Condition {
+func Conditions(s *overview.Status, now time.Time) []ft.Condition {
 	incidents := Incidents(s)
 	all := slices.Concat(ofHosts(s, incidents), ofGuests(s, incidents), refusedByRules(s), ofGroups(s), ofAlarms(s, incidents), ofWork(s, now))
 	for i := range all {
@@ -38,10 +39,10 @@ func Conditions(s *ft.Status, now time.Time) []ft.Condition {
 // beginning.
 func key(kind, subject, what string) string { return strings.Join([]string{kind, subject, what}, "/") }
 
-func hostKey(h ft.HostID) string       { return key(ft.ConditionHost, string(h), "dead") }
-func ruleKey(g *ft.GuestStatus) string { return key(ft.ConditionGuests, g.UUID, "rule") }
+func hostKey(h ft.HostID) string             { return key(ft.ConditionHost, string(h), "dead") }
+func ruleKey(g *overview.GuestStatus) string { return key(ft.ConditionGuests, g.UUID, "rule") }
 
-func downKey(g *ft.GuestStatus) string {
+func downKey(g *overview.GuestStatus) string {
 	if g.Pair == "" {
 		return key(ft.ConditionGuests, cmp.Or(g.UUID, g.Name), string(Down))
 	}
@@ -54,7 +55,7 @@ func alarmKey(a ft.Alarm) string {
 
 // ofHosts returns a condition for each dead host. If a whole fault domain is dead, the condition of its first host describes
 // the incident, and is the cause of the others.
-func ofHosts(s *ft.Status, incidents []Incident) (all []ft.Condition) {
+func ofHosts(s *overview.Status, incidents []Incident) (all []ft.Condition) {
 	hosts := s.HostsByName()
 	for _, incident := range incidents {
 		for i, h := range incident.Hosts {
@@ -73,7 +74,7 @@ func ofHosts(s *ft.Status, incidents []Incident) (all []ft.Condition) {
 
 // ofGuests returns a condition for each guest that has a problem, and one for all unprotected guests if the cluster
 // warns about them.
-func ofGuests(s *ft.Status, incidents []Incident) (all []ft.Condition) {
+func ofGuests(s *overview.Status, incidents []Incident) (all []ft.Condition) {
 	pairs := s.PairsByName()
 	causes := map[ft.HostID]string{} // the key of each host's incident
 	for _, incident := range incidents {
@@ -95,7 +96,7 @@ func ofGuests(s *ft.Status, incidents []Incident) (all []ft.Condition) {
 }
 
 // WithoutProtection returns a sentence that names the guests that run without protection, or an empty string if there are none.
-func WithoutProtection(s *ft.Status) string {
+func WithoutProtection(s *overview.Status) string {
 	if s.GuestCount.Unprotected == 0 {
 		return ""
 	}
@@ -109,12 +110,12 @@ func WithoutProtection(s *ft.Status) string {
 }
 
 // ofGuest returns the condition of a guest. hasProblem is false if there is nothing to report. p is nil for a guest that is in no pair.
-func ofGuest(g *ft.GuestStatus, p *ft.PairStatus) (c ft.Condition, hasProblem bool) {
+func ofGuest(g *overview.GuestStatus, p *overview.PairStatus) (c ft.Condition, hasProblem bool) {
 	var problem Incident
 	switch {
 	case LacksCopy(g):
 		return lackOfCopies(g), !g.Planned
-	case g.State == ft.ServiceDown:
+	case g.State == overview.ServiceDown:
 		problem, hasProblem = guestIncident(g), true
 	case p != nil:
 		problem, hasProblem = pairProblem(g, p)
@@ -131,7 +132,7 @@ func ofGuest(g *ft.GuestStatus, p *ft.PairStatus) (c ft.Condition, hasProblem bo
 }
 
 // pairProblem returns what is wrong with the protection of a guest that is in a pair, as an incident of its own without a remedy.
-func pairProblem(g *ft.GuestStatus, p *ft.PairStatus) (problem Incident, hasProblem bool) {
+func pairProblem(g *overview.GuestStatus, p *overview.PairStatus) (problem Incident, hasProblem bool) {
 	state := string(DisplayStateOf(g))
 	why := g.Reason
 	keySuffix := state
@@ -150,7 +151,7 @@ func pairProblem(g *ft.GuestStatus, p *ft.PairStatus) (problem Incident, hasProb
 		why = phrase.ByKind(p.Mechanism, cmp.Or(g.Reason, p.Reason), p.Reason)
 		keySuffix = joined(p.Status.String(), "-", p.Lost.String())
 	}
-	problem = Incident{Text: joined(p.Called()+" is "+state, ": ", why), key: key(ft.ConditionPair, p.Name, keySuffix), Parts: []Part{{Guests: []*ft.GuestStatus{g}}}}
+	problem = Incident{Text: joined(p.Called()+" is "+state, ": ", why), key: key(ft.ConditionPair, p.Name, keySuffix), Parts: []Part{{Guests: []*overview.GuestStatus{g}}}}
 	if criticalPair(g, p) {
 		problem.Severity = ft.SeverityCritical
 	}
@@ -159,7 +160,7 @@ func pairProblem(g *ft.GuestStatus, p *ft.PairStatus) (problem Incident, hasProb
 
 // pairState returns the word for a pair that is not compliant. A pair's status "unprotected" or "unknown" is also the name of a
 // counter of guests, with another meaning. These two are replaced by the display state under which the guest is counted.
-func pairState(g *ft.GuestStatus, p *ft.PairStatus) string {
+func pairState(g *overview.GuestStatus, p *overview.PairStatus) string {
 	if p.Status == ft.PairUnprotected || p.Status == ft.PairUnknown {
 		return string(DisplayStateOf(g))
 	}
@@ -170,7 +171,7 @@ func pairState(g *ft.GuestStatus, p *ft.PairStatus) string {
 }
 
 // ofGroups returns a condition for each group that is not compliant.
-func ofGroups(s *ft.Status) (all []ft.Condition) {
+func ofGroups(s *overview.Status) (all []ft.Condition) {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if g.Status == ft.PairCompliant {
@@ -188,7 +189,7 @@ func ofGroups(s *ft.Status) (all []ft.Condition) {
 
 // ofAlarms returns a condition for each alarm. If another condition's incident already describes the alarm, that incident is
 // its cause.
-func ofAlarms(s *ft.Status, incidents []Incident) (all []ft.Condition) {
+func ofAlarms(s *overview.Status, incidents []Incident) (all []ft.Condition) {
 	coveredBy := coveredAlarms(s, incidents)
 	for _, a := range s.Alarms {
 		c := ft.Condition{Key: alarmKey(a), Kind: ft.ConditionAlarm, Severity: a.Severity(), Host: a.Host, Pair: a.Pair, Text: a.Text}
@@ -200,11 +201,11 @@ func ofAlarms(s *ft.Status, incidents []Incident) (all []ft.Condition) {
 	return all
 }
 
-// FinishUpgrade is the advice to show when ft.Status.CanFinishUpgrade is set.
+// FinishUpgrade is the advice to show when overview.Status.CanFinishUpgrade is set.
 const FinishUpgrade = "All voters are upgraded. When you are sure that you will not roll back, run ftctl cluster finish-upgrade"
 
 // ofWork returns the conditions of an unfinished upgrade, a partly failed plan, and a stopped or stalled maintenance.
-func ofWork(s *ft.Status, now time.Time) (all []ft.Condition) {
+func ofWork(s *overview.Status, now time.Time) (all []ft.Condition) {
 	add := func(kind, what string, severity ft.Severity, text string) {
 		all = append(all, ft.Condition{Key: key(kind, "", what), Kind: kind, Severity: severity, Text: text})
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -20,7 +21,7 @@ var methods = map[ft.Method]string{ft.MethodQuorum: "quorum driver", ft.MethodJo
 
 // Details returns everything that is known about a guest, for ftctl status GUEST and the guest's view in the web UI. Details
 // without a text are omitted.
-func Details(s *ft.Status, g *ft.GuestStatus) []Detail {
+func Details(s *overview.Status, g *overview.GuestStatus) []Detail {
 	p := PairOf(s, g)
 	state := string(g.State)
 	protection := Protection(g)
@@ -28,12 +29,12 @@ func Details(s *ft.Status, g *ft.GuestStatus) []Detail {
 	if !g.Since.IsZero() {
 		since = "since " + phrase.Clock(g.Since)
 	}
-	if g.State == ft.ServiceRunning {
+	if g.State == overview.ServiceRunning {
 		protection = joined(protection, " ", since)
 	} else {
 		state = joined(state, " ", since)
 	}
-	if g.StoppedWithAll && g.State == ft.ServiceOff {
+	if g.StoppedWithAll && g.State == overview.ServiceOff {
 		state += "; ftctl start --all starts it"
 	}
 	if g.Ignored {
@@ -109,7 +110,7 @@ func afterCrash(x *ft.PairProtection) string {
 }
 
 // failedOver describes a guest's last failover, or returns an empty string if f is nil.
-func failedOver(f *ft.FailedOver) string {
+func failedOver(f *overview.FailedOver) string {
 	if f == nil {
 		return ""
 	}
@@ -131,16 +132,18 @@ func failedOver(f *ft.FailedOver) string {
 }
 
 // PairOf returns the pair of a guest, or nil if the guest is in no pair.
-func PairOf(s *ft.Status, g *ft.GuestStatus) *ft.PairStatus { return s.PairsByName()[g.Pair] }
+func PairOf(s *overview.Status, g *overview.GuestStatus) *overview.PairStatus {
+	return s.PairsByName()[g.Pair]
+}
 
 // AlarmsOf returns the alarms about a guest that no incident covers. The result is never nil.
-func AlarmsOf(s *ft.Status, g *ft.GuestStatus) []ft.Alarm {
+func AlarmsOf(s *overview.Status, g *overview.GuestStatus) []ft.Alarm {
 	others := append([]ft.Alarm{}, OtherAlarms(s, Incidents(s))...)
 	return slices.DeleteFunc(others, func(a ft.Alarm) bool { return g.Pair == "" || a.Pair != g.Pair })
 }
 
 // placeOf returns a host's name with its fault domain, and with its state if it is not alive.
-func placeOf(s *ft.Status, host ft.HostID) string {
+func placeOf(s *overview.Status, host ft.HostID) string {
 	h := s.HostsByName()[host]
 	if h == nil {
 		return string(host)
@@ -157,7 +160,7 @@ func placeOf(s *ft.Status, host ft.HostID) string {
 
 // failureDetails describes what would happen to a guest if its host failed. It adds the loss of the whole fault domain if the outcome
 // is different.
-func failureDetails(s *ft.Status, g *ft.GuestStatus) []Detail {
+func failureDetails(s *overview.Status, g *overview.GuestStatus) []Detail {
 	if g.IfLost.Impact == "" {
 		return nil
 	}
@@ -183,7 +186,7 @@ func failureDetails(s *ft.Status, g *ft.GuestStatus) []Detail {
 
 // VerifiedOn returns, for a table cell, the date on which a guest's replica was last compared with its disks, or "never". It
 // returns an empty string for kinds of guest that cannot be verified.
-func VerifiedOn(g *ft.GuestStatus) string {
+func VerifiedOn(g *overview.GuestStatus) string {
 	var kind ft.Mechanism
 	switch v := decisiveVerification(g); {
 	case v.Differed():
@@ -199,7 +202,7 @@ func VerifiedOn(g *ft.GuestStatus) string {
 }
 
 // verified describes a guest's last verification. If there was none, it suggests ftctl verify where that command would work.
-func verified(g *ft.GuestStatus, p *ft.PairStatus) string {
+func verified(g *overview.GuestStatus, p *overview.PairStatus) string {
 	if v := decisiveVerification(g); v != nil {
 		result := v.Result()
 		if hosts := neverVerified(g); len(hosts) > 0 && !v.Differed() {
@@ -214,7 +217,7 @@ func verified(g *ft.GuestStatus, p *ft.PairStatus) string {
 }
 
 // decisiveVerification returns a verification of one of a guest's replicas that has found a difference, or else the last one, or nil.
-func decisiveVerification(g *ft.GuestStatus) *ft.Verification {
+func decisiveVerification(g *overview.GuestStatus) *ft.Verification {
 	for _, r := range g.Replicas {
 		if r.Verified.Differed() && !g.Verified.Differed() {
 			return r.Verified
@@ -224,7 +227,7 @@ func decisiveVerification(g *ft.GuestStatus) *ft.Verification {
 }
 
 // neverVerified returns the hosts of the replicas that were never compared, if the guest has several replicas.
-func neverVerified(g *ft.GuestStatus) (hosts []ft.HostID) {
+func neverVerified(g *overview.GuestStatus) (hosts []ft.HostID) {
 	for _, r := range g.Replicas {
 		if r.Verified == nil && len(g.Replicas) > 1 {
 			hosts = append(hosts, r.Host)
@@ -234,11 +237,11 @@ func neverVerified(g *ft.GuestStatus) (hosts []ft.HostID) {
 }
 
 // verifiable reports whether ftctl verify would accept a mirrored guest, as far as the status shows. p may be nil.
-func verifiable(g *ft.GuestStatus, p *ft.PairStatus) bool {
-	if g.State != ft.ServiceRunning {
-		return g.State == ft.ServiceOff && len(g.Copies) > 1
+func verifiable(g *overview.GuestStatus, p *overview.PairStatus) bool {
+	if g.State != overview.ServiceRunning {
+		return g.State == overview.ServiceOff && len(g.Copies) > 1
 	}
-	x := cmp.Or(p, &ft.PairStatus{}).Protection
+	x := cmp.Or(p, &overview.PairStatus{}).Protection
 	if x == nil {
 		return true
 	}

@@ -2,6 +2,7 @@ package summary
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Difference is a virsh command that does not work as usual for a mirrored guest. docs/change.md has a row for each.
@@ -11,7 +12,7 @@ type Difference struct {
 }
 
 // Differences returns the virsh commands that need an alternative for a guest. It returns nil unless the guest is mirrored.
-func Differences(g *ft.GuestStatus) []Difference {
+func Differences(g *overview.GuestStatus) []Difference {
 	if g.Kind != ft.MechanismMirror.String() {
 		return nil
 	}

@@ -4,13 +4,14 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reasons"
 )
 
 // failbackText says how a guest gets back to its preferred host. It returns an empty string if the guest is there.
 // preferred is nil if the cluster has no such host.
-func failbackText(g *ft.GuestStatus, preferred *ft.HostStatus) string {
+func failbackText(g *overview.GuestStatus, preferred *overview.HostStatus) string {
 	command := Command("ftctl failback", g.Name, "")
 	switch last := g.Failback; {
 	case last.Open():
@@ -34,12 +35,12 @@ func failbackText(g *ft.GuestStatus, preferred *ft.HostStatus) string {
 
 // FailbackOffer says how many running guests could return to their preferred hosts, and how. It returns an empty string if there
 // are none. It leaves out the guests whose failback is in progress or automatic, and those whose preferred hosts accept no guests.
-func FailbackOffer(s *ft.Status) string {
+func FailbackOffer(s *overview.Status) string {
 	hosts, count := s.HostsByName(), 0
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		preferred := hosts[g.PreferredHost]
-		if preferred == nil || g.PreferredHost == g.Host || g.State != ft.ServiceRunning {
+		if preferred == nil || g.PreferredHost == g.Host || g.State != overview.ServiceRunning {
 			continue
 		}
 		acceptsGuests := preferred.State == ft.StateAlive && !preferred.Cordoned && !preferred.Draining

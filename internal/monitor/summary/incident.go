@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -31,15 +32,15 @@ type Part struct {
 	// What is the state of the guests, such as "down". It is empty if the incident is about a single guest, or if Outlook says
 	// everything.
 	What   string
-	Guests []*ft.GuestStatus
+	Guests []*overview.GuestStatus
 	// Outlook says what happens next, or what the operator has to do.
 	Outlook string
 	// Help is the command that helps all guests of the part, if there is one.
-	Help ft.Command
+	Help overview.Command
 }
 
 // Names returns the display names of guests.
-func Names(all []*ft.GuestStatus) []string {
+func Names(all []*overview.GuestStatus) []string {
 	names := make([]string, len(all))
 	for i, g := range all {
 		names[i] = g.Called()
@@ -86,10 +87,10 @@ func (in Incident) Lines() (all []string) {
 }
 
 // Incidents groups the problems of a status by cause, and returns the critical incidents first.
-func Incidents(s *ft.Status) []Incident {
+func Incidents(s *overview.Status) []Incident {
 	all := deadHosts(s)
 	pairs := s.PairsByName()
-	guestCount := cmp.Or(s.GuestCount, &ft.GuestCount{})
+	guestCount := cmp.Or(s.GuestCount, &overview.GuestCount{})
 	for _, a := range s.Alarms {
 		if a.Code == ft.AlarmRelay {
 			all = append(all, Incident{Text: fmt.Sprintf("the relay on %s is not responding, so writes are blocked", a.Host), Hosts: []ft.HostID{a.Host}, key: alarmKey(a)})
@@ -101,7 +102,7 @@ func Incidents(s *ft.Status) []Incident {
 			incidentOfHost[h] = i
 		}
 	}
-	rescued := map[ft.HostID][]*ft.GuestStatus{}
+	rescued := map[ft.HostID][]*overview.GuestStatus{}
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		if from := rescuedFrom(g); from != "" {
@@ -118,7 +119,7 @@ func Incidents(s *ft.Status) []Incident {
 		case caused:
 			all[n].Severity = max(all[n].Severity, problem.Severity)
 			all[n].addGuest(g)
-		case g.State == ft.ServiceDown:
+		case g.State == overview.ServiceDown:
 			all = append(all, guestIncident(g))
 		case hasProblem && DisplayStateOf(g) == Degraded && p.Status == ft.PairUnprotected:
 			all = append(all, problem)
@@ -171,8 +172,8 @@ func PairsIn(incidents []Incident) map[string]bool {
 }
 
 // guestIncident returns the incident of a guest that is down although no host or relay has failed.
-func guestIncident(g *ft.GuestStatus) Incident {
-	in := Incident{Text: joined(g.Called()+" is down", ": ", g.Reason), key: downKey(g), Parts: []Part{{Guests: []*ft.GuestStatus{g}}}}
+func guestIncident(g *overview.GuestStatus) Incident {
+	in := Incident{Text: joined(g.Called()+" is down", ": ", g.Reason), key: downKey(g), Parts: []Part{{Guests: []*overview.GuestStatus{g}}}}
 	if Critical(g) {
 		in.Severity = ft.SeverityCritical
 	}
@@ -186,7 +187,7 @@ func aboutLostHost(a ft.Alarm) bool {
 
 // deadHosts returns an incident for each dead host, without any guests yet. If all hosts of a fault domain are dead, they share
 // one incident.
-func deadHosts(s *ft.Status) (all []Incident) {
+func deadHosts(s *overview.Status) (all []Incident) {
 	domains := s.DomainsByHost()
 	// Hosts without a fault domain are never merged into one incident.
 	hasSurvivor := map[ft.Domain]bool{"": true}
@@ -215,21 +216,21 @@ func deadHosts(s *ft.Status) (all []Incident) {
 
 // addGuest puts a guest into the part with the same state and kind of recovery, and creates that part if necessary. The caller adds
 // the worst guests first, which determines the order of the parts.
-func (in *Incident) addGuest(g *ft.GuestStatus) {
+func (in *Incident) addGuest(g *overview.GuestStatus) {
 	what := "down"
 	switch {
 	// Only the agent of its host has failed.
-	case g.State == ft.ServiceRunning && g.Cause == g.Host:
+	case g.State == overview.ServiceRunning && g.Cause == g.Host:
 		what = "still running, without an agent"
-	case g.State == ft.ServiceRunning && ft.CountInSync(g.Replicas) > 0:
+	case g.State == overview.ServiceRunning && ft.CountInSync(g.Replicas) > 0:
 		what = "running with another replica"
-	case g.State == ft.ServiceRunning:
+	case g.State == overview.ServiceRunning:
 		what = "running without a replica"
-	case g.State == ft.ServiceUnknown:
+	case g.State == overview.ServiceUnknown:
 		what = "in an unknown state"
 	case LacksCopy(g):
 		what = "off, and missing a copy"
-	case g.State == ft.ServiceOff:
+	case g.State == overview.ServiceOff:
 		what = "off"
 	case g.Group != "":
 		what = "down, in a group"
@@ -253,7 +254,7 @@ func (in *Incident) advise(level ft.Level, domains map[ft.HostID]ft.Domain) {
 		p.Help = first.Help
 		for _, g := range p.Guests[1:] {
 			if g.Help != p.Help {
-				p.Help = ft.Command{}
+				p.Help = overview.Command{}
 			}
 		}
 		p.Outlook = Outlook(p.Guests...)
@@ -265,13 +266,13 @@ func (in *Incident) advise(level ft.Level, domains map[ft.HostID]ft.Domain) {
 			place = fmt.Sprintf("%v=%s", level, domains[in.Hosts[0]])
 		}
 		switch flags, can := failoverFlags(first.Recovery); {
-		case first.Recovery == ft.RecoveryOutdated: // A failover to an outdated replica accepts only one guest at a time.
+		case first.Recovery == overview.RecoveryOutdated: // A failover to an outdated replica accepts only one guest at a time.
 			p.Help = first.Help
-		case first.Recovery == ft.RecoveryRestore:
+		case first.Recovery == overview.RecoveryRestore:
 			p.Help.Line = "ftctl restore --all --in-place"
 		case can:
 			p.Help.Line = "ftctl failover --all " + text.Shell(place) + flags
-		case first.Recovery == ft.RecoveryBlocked && common.Detail == "":
+		case first.Recovery == overview.RecoveryBlocked && common.Detail == "":
 			p.Help.Line = "ftctl failover --all " + text.Shell(place) + " --dry-run"
 		case p.Outlook == "": // Each guest has a different remedy.
 			p.Outlook = "ftctl status GUEST shows the remedy for each"
@@ -280,7 +281,7 @@ func (in *Incident) advise(level ft.Level, domains map[ft.HostID]ft.Domain) {
 }
 
 // coveredAlarms maps each alarm that an incident already describes to the key of that incident's condition.
-func coveredAlarms(s *ft.Status, incidents []Incident) map[ft.Alarm]string {
+func coveredAlarms(s *overview.Status, incidents []Incident) map[ft.Alarm]string {
 	hosts, pairs := map[ft.HostID]string{}, map[string]string{}
 	for _, incident := range incidents {
 		for _, h := range incident.Hosts {
@@ -306,7 +307,7 @@ func coveredAlarms(s *ft.Status, incidents []Incident) map[ft.Alarm]string {
 }
 
 // OtherAlarms returns the alarms of a status that no incident describes.
-func OtherAlarms(s *ft.Status, incidents []Incident) []ft.Alarm {
+func OtherAlarms(s *overview.Status, incidents []Incident) []ft.Alarm {
 	coveredBy := coveredAlarms(s, incidents)
 	return slices.DeleteFunc(slices.Clone(s.Alarms), func(a ft.Alarm) bool { return coveredBy[a] != "" })
 }

@@ -4,18 +4,19 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
 
 // LastGuests returns what an agent remembers of the guests in a status.
-func LastGuests(s *ft.Status) []wire.LastGuest {
+func LastGuests(s *overview.Status) []wire.LastGuest {
 	all := make([]wire.LastGuest, len(s.Guests))
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		all[i] = wire.LastGuest{Name: g.Called(), UUID: g.UUID, Host: g.Host, State: g.State, Protection: g.Protection}
 		waitsForReplicas := g.Kind == ft.MechanismMirror.String() || g.Kind == ft.MechanismCOLO.String()
-		if waitsForReplicas && g.Protection != ft.ProtectionLevelSyncing {
+		if waitsForReplicas && g.Protection != overview.ProtectionLevelSyncing {
 			all[i].Replicas = SetOfGuest(g).Hosts()
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
@@ -50,7 +50,7 @@ func OperationDetail(o wire.OperationStatus) string {
 }
 
 // OperationsOn returns the operations that concern a guest. An operation on several guests has only that guest's result.
-func OperationsOn(all []wire.OperationStatus, g *ft.GuestStatus) (own []wire.OperationStatus) {
+func OperationsOn(all []wire.OperationStatus, g *overview.GuestStatus) (own []wire.OperationStatus) {
 	for _, o := range all {
 		i := slices.IndexFunc(o.Results, func(r wire.GuestResult) bool { return isResultFor(r, g) })
 		switch {
@@ -70,7 +70,7 @@ func OperationsOn(all []wire.OperationStatus, g *ft.GuestStatus) (own []wire.Ope
 	return own
 }
 
-func isResultFor(r wire.GuestResult, g *ft.GuestStatus) bool {
+func isResultFor(r wire.GuestResult, g *overview.GuestStatus) bool {
 	if r.UUID == "" || g.UUID == "" {
 		return r.Guest == g.Called()
 	}

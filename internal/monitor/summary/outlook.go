@@ -6,19 +6,19 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // Outlook says what happens next, or what the operator has to do, for one or more guests with the same kind of recovery. It
 // returns an empty string if their command needs no explanation. If the text ends with a colon, the caller prints the command
 // after it.
-func Outlook(guests ...*ft.GuestStatus) string {
+func Outlook(guests ...*overview.GuestStatus) string {
 	statement, leadIn := outlook(guests...)
 	return statement + leadIn
 }
 
 // outlook returns the two parts of Outlook. leadIn is the ending that introduces the command, and may be empty.
-func outlook(guests ...*ft.GuestStatus) (statement, leadIn string) {
+func outlook(guests ...*overview.GuestStatus) (statement, leadIn string) {
 	const then = ", then:"
 	common, hostsAre := commonRecovery(guests)
 	it := "it"
@@ -31,53 +31,53 @@ func outlook(guests ...*ft.GuestStatus) (statement, leadIn string) {
 	}
 	precondition := "make sure that " + hostsAre + " off"
 	switch common.Recovery {
-	case ft.RecoveryAutomatic:
+	case overview.RecoveryAutomatic:
 		if common.Until.IsZero() {
 			return cmp.Or(common.Detail, "the leader will start "+them+" again"), ""
 		}
 		return fmt.Sprintf("the leader will start %s again at about %s", them, Clock(common.Until)), ""
-	case ft.RecoveryWaits:
+	case overview.RecoveryWaits:
 		return sentences(common.Detail, fmt.Sprintf("wait until %s", Clock(common.Until))), then
-	case ft.RecoveryConfirm:
+	case overview.RecoveryConfirm:
 		return sentences(common.Detail, it+" can be started elsewhere now"), ":"
-	case ft.RecoveryCheck:
+	case overview.RecoveryCheck:
 		return precondition, then
-	case ft.RecoveryForce, ft.RecoveryOutdated:
+	case overview.RecoveryForce, overview.RecoveryOutdated:
 		// Lossless is the advice on how to recover without losing data.
 		if common.LosslessAdvice != "" {
 			precondition = "to start " + them + " anyway, " + precondition
 		}
 		leadIn = then
-		if slices.ContainsFunc(guests, func(g *ft.GuestStatus) bool { return g.Cause == "" }) { // The guest is down although no host has failed.
+		if slices.ContainsFunc(guests, func(g *overview.GuestStatus) bool { return g.Cause == "" }) { // The guest is down although no host has failed.
 			precondition, leadIn = "to start "+them+" anyway", ":"
 		}
 		return sentences(sentences(common.LosslessAdvice, common.Detail), precondition), leadIn
-	case ft.RecoveryRestore:
+	case overview.RecoveryRestore:
 		return sentences(sentences(common.LosslessAdvice, common.Detail), "the last resort is to restore "+them), ":"
-	case ft.RecoveryBlocked:
+	case overview.RecoveryBlocked:
 		return sentences(it+" cannot be started elsewhere now", common.Detail), ""
-	case ft.RecoveryManual:
+	case overview.RecoveryManual:
 		return fmt.Sprintf("unless %s application has taken over, make sure that %s off, promote the secondary yourself, and use ftctl pair set", its, hostsAre), ""
-	case ft.RecoveryNone:
+	case overview.RecoveryNone:
 		return sentences(fmt.Sprintf("%s can run again only when %s host is online again", it, its), common.Detail), ""
-	case ft.RecoveryResync:
+	case overview.RecoveryResync:
 		return sentences(fmt.Sprintf("the leader will start protecting %s again at %s", them, Clock(common.Until)), common.Detail), ""
-	case ft.RecoveryRepair:
+	case overview.RecoveryRepair:
 	}
 	return common.Detail, ""
 }
 
 // commonRecovery merges the recovery states of several guests into one that is true for all of them. It also returns their
 // hosts as the subject and verb of a sentence, such as "host-b is".
-func commonRecovery(guests []*ft.GuestStatus) (common ft.RecoveryStatus, hostsAre string) {
-	detail := func(g *ft.GuestStatus) string {
+func commonRecovery(guests []*overview.GuestStatus) (common overview.RecoveryStatus, hostsAre string) {
+	detail := func(g *overview.GuestStatus) string {
 		if g.MayBeOn { // The outlook already asks to make sure that the host is off.
 			return ""
 		}
 		return g.Detail
 	}
 	first := guests[0]
-	common = ft.RecoveryStatus{Recovery: first.Recovery, Detail: detail(first)}
+	common = overview.RecoveryStatus{Recovery: first.Recovery, Detail: detail(first)}
 	hostsAre = string(first.Host) + " is"
 	if first.Host == "" {
 		hostsAre = "its host is"
@@ -95,7 +95,7 @@ func commonRecovery(guests []*ft.GuestStatus) (common ft.RecoveryStatus, hostsAr
 		}
 		switch {
 		case detail(g) == detail(first):
-		case common.Recovery == ft.RecoveryForce, common.Recovery == ft.RecoveryOutdated, common.Recovery == ft.RecoveryRestore:
+		case common.Recovery == overview.RecoveryForce, common.Recovery == overview.RecoveryOutdated, common.Recovery == overview.RecoveryRestore:
 			common.Detail = "ftctl status GUEST shows what each guest may lose"
 		default:
 			common.Detail = ""

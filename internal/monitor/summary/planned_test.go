@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/restores"
 )
@@ -42,7 +43,7 @@ func TestOnlyRequestedWorkRaisesNoWarning(t *testing.T) {
 			w := newWorld()
 			own, replica := w.mirror("web", "b", "d")
 			tt.planned(w, own, replica)
-			if s := w.status(); causes(s) != "" || s.Guests[0].Protection != ft.ProtectionLevelSyncing {
+			if s := w.status(); causes(s) != "" || s.Guests[0].Protection != overview.ProtectionLevelSyncing {
 				t.Errorf("while all goes well, got the conditions %q and %+v", causes(s), s.Guests[0])
 			}
 			tt.loss(w, own, replica)
@@ -59,7 +60,7 @@ func TestAGuestIsDegradedSinceTheLossOfAVoter(t *testing.T) {
 	own.Health.For = 24 * time.Hour
 	lost := now.Add(-time.Hour)
 	w.vanish("a", time.Hour)
-	if g := w.status().Guests[0]; g.Protection != ft.ProtectionLevelDegraded || !g.Since.Equal(lost) {
+	if g := w.status().Guests[0]; g.Protection != overview.ProtectionLevelDegraded || !g.Since.Equal(lost) {
 		t.Errorf("got %s since %v, want degraded since %v", g.Protection, g.Since, lost)
 	}
 	w.state.LostSince["a"] = now // A new leader has just noticed.

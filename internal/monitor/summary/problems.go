@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // The conditions (see condition.go) decide what is a problem, how severe it is, and what its remedy is. This file arranges them for
 // ftctl status, ftctl check, the web UI and the API, none of which judges a problem itself.
 
 // Problems returns the conditions that describe something that is wrong now, the most severe first.
-func Problems(s *ft.Status, now time.Time) []ft.Condition {
+func Problems(s *overview.Status, now time.Time) []ft.Condition {
 	return slices.DeleteFunc(Conditions(s, now), IsNotice)
 }
 
@@ -31,7 +32,7 @@ type Overview struct {
 }
 
 // OverviewOf groups the conditions of a status.
-func OverviewOf(s *ft.Status, now time.Time) Overview {
+func OverviewOf(s *overview.Status, now time.Time) Overview {
 	o := Overview{Incidents: Incidents(s)}
 	o.Remedies = Remedies(s, s.Guests, o.Incidents)
 	isCovered := map[string]bool{}
@@ -61,12 +62,12 @@ type Remedy struct {
 }
 
 // Remedies groups those of the given guests that have a problem with their protection and are in no incident, the most severe first.
-func Remedies(s *ft.Status, guests []ft.GuestStatus, incidents []Incident) (all []Remedy) {
+func Remedies(s *overview.Status, guests []overview.GuestStatus, incidents []Incident) (all []Remedy) {
 	inIncident, pairs := PairsIn(incidents), s.PairsByName()
 	type group struct {
 		severity      ft.Severity
 		what, outlook string
-		help          ft.Command
+		help          overview.Command
 	}
 	indexOf := map[group]int{}
 	for i := range guests {
@@ -96,7 +97,7 @@ func Remedies(s *ft.Status, guests []ft.GuestStatus, incidents []Incident) (all 
 }
 
 // WorstProblemOf returns the most severe problem of a guest, or nil if it has none.
-func WorstProblemOf(s *ft.Status, g *ft.GuestStatus, now time.Time) (worst *ft.Condition) {
+func WorstProblemOf(s *overview.Status, g *overview.GuestStatus, now time.Time) (worst *ft.Condition) {
 	for _, c := range Problems(s, now) {
 		isOfPair := g.Pair != "" && c.Pair == g.Pair
 		isOfGuest := c.Key == downKey(g) || c.Key == ruleKey(g)
@@ -110,10 +111,10 @@ func WorstProblemOf(s *ft.Status, g *ft.GuestStatus, now time.Time) (worst *ft.C
 }
 
 // Placement counts the pairs by status, without those whose guests are shut off. Such a pair has no running instances to keep apart.
-func Placement(s *ft.Status) ft.Compliance {
+func Placement(s *overview.Status) ft.Compliance {
 	counts := s.Summary
 	for i := range s.Pairs {
-		if p := &s.Pairs[i]; p.Stopped == ft.ServiceOff && p.Status == ft.PairUnknown {
+		if p := &s.Pairs[i]; p.Stopped == overview.ServiceOff && p.Status == ft.PairUnknown {
 			counts.Pairs--
 			counts.Unknown--
 		}

@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/leader/status"
 	"ftagent/internal/monitor/summary"
 )
 
 // labelled returns a line of the details of the first guest.
-func labelled(s *ft.Status, label string) string {
+func labelled(s *overview.Status, label string) string {
 	for _, d := range summary.Details(s, &s.Guests[0]) {
 		if d.Label == label {
 			return d.Text

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -17,7 +18,7 @@ type Set struct {
 }
 
 // SetOf returns the secondaries of a pair. For a nil pair, it returns an empty set that wants one secondary.
-func SetOf(p *ft.PairStatus) Set {
+func SetOf(p *overview.PairStatus) Set {
 	switch {
 	case p == nil:
 		return Set{Wanted: 1}
@@ -29,14 +30,14 @@ func SetOf(p *ft.PairStatus) Set {
 		set.Wanted = p.Protection.Wanted
 	}
 	for _, h := range p.Secondaries {
-		set.All = append(set.All, ft.ReplicaStatus{Host: h.Host, InSync: !HasReplicaCount(p) && p.FailureImpact(true) != ft.ImpactLost})
+		set.All = append(set.All, ft.ReplicaStatus{Host: h.Host, InSync: !HasReplicaCount(p) && p.FailureImpact(true) != overview.ImpactLost})
 	}
 	return set
 }
 
 // HasReplicaCount reports whether the leader reports a number of replicas for a pair. It does so for guests that have, or have had,
 // several replicas. p may be nil.
-func HasReplicaCount(p *ft.PairStatus) bool {
+func HasReplicaCount(p *overview.PairStatus) bool {
 	return p != nil && p.Protection != nil && p.Protection.Wanted > 0
 }
 
@@ -76,7 +77,7 @@ func (s Set) String() string {
 
 // SetOfGuest is like SetOf, but takes the status of a guest. For a guest with a single replica, only the replica's host is
 // filled in, and InSync is false.
-func SetOfGuest(g *ft.GuestStatus) Set {
+func SetOfGuest(g *overview.GuestStatus) Set {
 	if len(g.Replicas) == 0 && g.Replica != "" {
 		return Set{max(1, g.Wanted), []ft.ReplicaStatus{{Host: g.Replica}}}
 	}
@@ -84,13 +85,15 @@ func SetOfGuest(g *ft.GuestStatus) Set {
 }
 
 // Short reports whether a guest is protected, but by fewer replicas than it should have.
-func Short(g *ft.GuestStatus) bool { return DisplayStateOf(g) == Protected && SetOfGuest(g).Short() }
+func Short(g *overview.GuestStatus) bool {
+	return DisplayStateOf(g) == Protected && SetOfGuest(g).Short()
+}
 
 // MissesReplica reports whether a guest is Short although no requested change explains it.
-func MissesReplica(g *ft.GuestStatus) bool { return Short(g) && !g.Planned }
+func MissesReplica(g *overview.GuestStatus) bool { return Short(g) && !g.Planned }
 
 // ReplicaHosts returns the hosts of a guest's replicas, separated by commas, for a table cell.
-func ReplicaHosts(g *ft.GuestStatus) (hosts string) {
+func ReplicaHosts(g *overview.GuestStatus) (hosts string) {
 	for _, h := range SetOfGuest(g).Hosts() {
 		hosts = joined(hosts, ",", string(h))
 	}
@@ -98,7 +101,7 @@ func ReplicaHosts(g *ft.GuestStatus) (hosts string) {
 }
 
 // replicas returns a detail for each replica of a guest.
-func replicas(s *ft.Status, g *ft.GuestStatus) (all []Detail) {
+func replicas(s *overview.Status, g *overview.GuestStatus) (all []Detail) {
 	if len(g.Replicas) == 0 {
 		return []Detail{{"replica", joined(placeOf(s, g.Replica), ": ", Replica(g))}}
 	}
@@ -108,7 +111,7 @@ func replicas(s *ft.Status, g *ft.GuestStatus) (all []Detail) {
 			state = "in sync"
 		}
 		if v := r.Verified; v != nil {
-			state = joined(state, "; ", "verified "+VerifiedOn(&ft.GuestStatus{Verified: v}))
+			state = joined(state, "; ", "verified "+VerifiedOn(&overview.GuestStatus{Verified: v}))
 		}
 		all = append(all, Detail{"replica", joined(placeOf(s, r.Host), ": ", state)})
 	}
@@ -116,7 +119,7 @@ func replicas(s *ft.Status, g *ft.GuestStatus) (all []Detail) {
 }
 
 // replicaImages returns a line for each image of a guest's replicas.
-func replicaImages(g *ft.GuestStatus) (all []Detail) {
+func replicaImages(g *overview.GuestStatus) (all []Detail) {
 	for _, image := range g.ReplicaImages {
 		all = append(all, Detail{"replica image", image.String()})
 	}
@@ -125,7 +128,7 @@ func replicaImages(g *ft.GuestStatus) (all []Detail) {
 
 // ShortOfReplicas returns a sentence that names the protected guests that are missing a replica, or an empty string if there
 // are none.
-func ShortOfReplicas(s *ft.Status) string {
+func ShortOfReplicas(s *overview.Status) string {
 	var all []string
 	for i := range s.Guests {
 		if g := &s.Guests[i]; MissesReplica(g) {

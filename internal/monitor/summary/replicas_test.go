@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/doctor"
 	"ftagent/internal/monitor/summary"
@@ -28,7 +29,7 @@ func TestAMissingReplicaIsAWarningEverywhere(t *testing.T) {
 	g, x := &s.Guests[0], s.Pairs[0].Protection
 	g.Wanted, g.Replicas = 3, []ft.ReplicaStatus{{Host: "d", InSync: true}, {Host: "a", InSync: true}, {Host: "c"}}
 	x.Wanted, x.Replicas, s.Failover.Voters = g.Wanted, g.Replicas, []ft.HostID{"a", "b", "c"}
-	s.Pairs[0].Secondaries = append(s.Pairs[0].Secondaries, ft.InstanceStatus{Instance: ft.Instance{Host: "a"}})
+	s.Pairs[0].Secondaries = append(s.Pairs[0].Secondaries, overview.InstanceStatus{Instance: ft.Instance{Host: "a"}})
 	shows(`wanted{pair="web"} 3`, `in_sync{pair="web"} 2`)
 	if got := summary.Conditions(s, now); len(got) == 0 || got[0].Key != "pair/web/replicas" || got[0].Severity != ft.SeverityWarning {
 		t.Errorf("got the conditions %+v, want a warning", got)

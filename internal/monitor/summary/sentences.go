@@ -7,11 +7,12 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // suggestedCommand returns the command that fixes a guest's state or protection, or the zero Command if there is none. unique is true if no
 // other guest has the same name. p may be nil.
-func suggestedCommand(s *ft.Status, g *ft.GuestStatus, p *ft.PairStatus, unique bool) ft.Command {
+func suggestedCommand(s *overview.Status, g *overview.GuestStatus, p *overview.PairStatus, unique bool) overview.Command {
 	name := g.Name
 	switch {
 	case p == nil:
@@ -24,22 +25,22 @@ func suggestedCommand(s *ft.Status, g *ft.GuestStatus, p *ft.PairStatus, unique 
 		name = p.Name
 	}
 	if flags, can := failoverFlags(g.Recovery); can {
-		return ft.Command{Line: Command("ftctl failover", name, flags)}
+		return overview.Command{Line: Command("ftctl failover", name, flags)}
 	}
 	state := DisplayStateOf(g)
 	noOtherAdvice := g.Recovery == "" && g.Detail == ""
 	switch {
 	case state == Unprotected && unique: // A guest with an ambiguous name must be renamed first.
-		return ft.Command{Line: Command("ftctl protect", name, MirrorFlag(s))}
+		return overview.Command{Line: Command("ftctl protect", name, MirrorFlag(s))}
 	case state == Degraded && lacksReplica(p) && noOtherAdvice:
-		return ft.Command{Line: Command("ftctl protect", name, "")}
+		return overview.Command{Line: Command("ftctl protect", name, "")}
 	}
-	return ft.Command{}
+	return overview.Command{}
 }
 
 // MirrorFlag returns the flag that ftctl protect needs to mirror a guest in this cluster, which is empty unless the default
 // kind is COLO. Advice never suggests COLO, because many guests and hosts do not support it.
-func MirrorFlag(s *ft.Status) string {
+func MirrorFlag(s *overview.Status) string {
 	if s.DefaultKind.Has(ft.LockStep) {
 		return " --kind mirror"
 	}
@@ -47,19 +48,19 @@ func MirrorFlag(s *ft.Status) string {
 }
 
 // lacksReplica reports whether p is a mirrored or COLO guest without a secondary. p may be nil.
-func lacksReplica(p *ft.PairStatus) bool {
+func lacksReplica(p *overview.PairStatus) bool {
 	return p != nil && p.Status == ft.PairUnprotected && p.Mechanism.IsMirroredOrCOLO()
 }
 
 // failoverFlags returns the flags that ftctl failover needs for a kind of recovery. can is false if ftctl failover does not
 // apply.
-func failoverFlags(r ft.Recovery) (flags string, can bool) {
+func failoverFlags(r overview.Recovery) (flags string, can bool) {
 	switch r {
-	case ft.RecoveryWaits, ft.RecoveryConfirm, ft.RecoveryCheck:
+	case overview.RecoveryWaits, overview.RecoveryConfirm, overview.RecoveryCheck:
 		return "", true
-	case ft.RecoveryForce:
+	case overview.RecoveryForce:
 		return " --force", true
-	case ft.RecoveryOutdated:
+	case overview.RecoveryOutdated:
 		return " --outdated", true
 	default:
 		return "", false
@@ -76,7 +77,7 @@ func Command(program, name, flags string) string {
 }
 
 // FormatCommand formats a command for use in a sentence, with the host on which to run it if there is one.
-func FormatCommand(c ft.Command) string {
+func FormatCommand(c overview.Command) string {
 	if c.On == "" {
 		return c.Line
 	}
@@ -84,8 +85,8 @@ func FormatCommand(c ft.Command) string {
 }
 
 // Protection returns the protection of a guest, with the progress of a running resync, such as "syncing 41 %".
-func Protection(g *ft.GuestStatus) string {
-	if g.Protection != ft.ProtectionLevelSyncing || g.Sync == nil {
+func Protection(g *overview.GuestStatus) string {
+	if g.Protection != overview.ProtectionLevelSyncing || g.Sync == nil {
 		return string(g.Protection)
 	}
 	return fmt.Sprintf("%s %d %%", g.Protection, g.Sync.Percent)
@@ -93,11 +94,11 @@ func Protection(g *ft.GuestStatus) string {
 
 // Why returns the reason for a guest's state. For a protected guest it adds the detail, such as a running switchover, and for a
 // syncing guest the remaining time.
-func Why(g *ft.GuestStatus) string {
+func Why(g *overview.GuestStatus) string {
 	if DisplayStateOf(g) == Protected && g.Detail != "" {
 		return joined(g.Reason, "; ", g.Detail)
 	}
-	if g.Protection != ft.ProtectionLevelSyncing || g.Sync == nil || g.Sync.LeftS == 0 {
+	if g.Protection != overview.ProtectionLevelSyncing || g.Sync == nil || g.Sync.LeftS == 0 {
 		return g.Reason
 	}
 	return fmt.Sprintf("%s; about %s left", g.Reason, Seconds(g.Sync.LeftS))
@@ -115,7 +116,7 @@ func joined(a, separator, b string) string {
 }
 
 // Verdict says in a few words whether a guest is safe.
-func Verdict(g *ft.GuestStatus) string {
+func Verdict(g *overview.GuestStatus) string {
 	switch state := DisplayStateOf(g); state {
 	case Down, Paused, Off:
 		if LacksCopy(g) {
@@ -148,17 +149,17 @@ func Verdict(g *ft.GuestStatus) string {
 
 // Replica describes how far the replica of a running guest is behind. It returns an empty string if the guest has no replica or
 // the lag is unknown.
-func Replica(g *ft.GuestStatus) string {
+func Replica(g *overview.GuestStatus) string {
 	switch {
-	case g.Replica == "" || g.State != ft.ServiceRunning:
+	case g.Replica == "" || g.State != overview.ServiceRunning:
 		return ""
-	case g.Protection == ft.ProtectionLevelSyncing:
+	case g.Protection == overview.ProtectionLevelSyncing:
 		return "not in sync yet"
-	case g.IfLost.Impact == ft.ImpactContinues && g.LagS > 0:
+	case g.IfLost.Impact == overview.ImpactContinues && g.LagS > 0:
 		return "in lock-step, the last checkpoint was " + Seconds(g.LagS) + " ago"
 	case g.LagS > 0:
 		return "it has not responded for " + Seconds(g.LagS)
-	case g.IfLost.Impact == ft.ImpactRestarts && g.IsReplicated():
+	case g.IfLost.Impact == overview.ImpactRestarts && g.IsReplicated():
 		return "in sync, no lag; it has every acknowledged write"
 	}
 	return ""
@@ -166,7 +167,7 @@ func Replica(g *ft.GuestStatus) string {
 
 // FailoversWait is what every view says if the operator has chosen to confirm each failover. It returns an empty string
 // otherwise, and for a cluster without protected guests.
-func FailoversWait(s *ft.Status) string {
+func FailoversWait(s *overview.Status) string {
 	if !s.Failover.WaitsForOperator() || len(s.Pairs) == 0 {
 		return ""
 	}

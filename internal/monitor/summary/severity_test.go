@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/monitor/webui"
@@ -22,12 +23,12 @@ import (
 // fixedCluster is a cluster that has only a status.
 type fixedCluster struct {
 	ctl.Cluster
-	status ft.Status
+	status overview.Status
 }
 
 var errOnlyStatus = errors.New("this cluster has only a status")
 
-func (c fixedCluster) Status(context.Context) (ft.Status, error) { return c.status, nil }
+func (c fixedCluster) Status(context.Context) (overview.Status, error) { return c.status, nil }
 func (c fixedCluster) History(context.Context) (wire.History, error) {
 	return wire.History{}, errOnlyStatus
 }
@@ -75,7 +76,7 @@ func worstIn(output string) string {
 }
 
 // notified returns the conditions that a receiver of notifications gets, as a message would name them.
-func notified(s *ft.Status) (text string) {
+func notified(s *overview.Status) (text string) {
 	for _, c := range summary.Conditions(s, now) {
 		text += strings.ToUpper(c.Severity.String()) + " " + c.Text + "\n"
 	}
@@ -108,15 +109,15 @@ func TestAProblemHasOneSeverityAndOneRemedy(t *testing.T) {
 }
 
 func TestProblemsOfOtherGuestsAndOfTheClusterHaveOneSeverity(t *testing.T) {
-	rebooting := func(host ft.HostID) func(*ft.Status) {
-		return func(s *ft.Status) {
+	rebooting := func(host ft.HostID) func(*overview.Status) {
+		return func(s *overview.Status) {
 			s.Controls = &ft.Controls{Maintenance: &ft.Maintenance{Phase: ft.MaintenanceReturning, Batches: [][]ft.HostID{{host}}}}
 		}
 	}
 	for _, tt := range []struct {
 		name   string
 		change func(*world, *ft.Guest)
-		edit   func(*ft.Status)
+		edit   func(*overview.Status)
 		views  []string
 		want   string
 	}{
@@ -125,7 +126,7 @@ func TestProblemsOfOtherGuestsAndOfTheClusterHaveOneSeverity(t *testing.T) {
 		{name: "it has crashed", change: func(_ *world, g *ft.Guest) { stopped(g, ft.StopCrashed) }, views: []string{"?guest=scratch", "?host=f"}, want: "warning"},
 		{name: "an empty host reboots in its maintenance", change: func(w *world, _ *ft.Guest) { w.kill("b") }, edit: rebooting("b"), views: []string{"?host=b"}, want: "ok"},
 		{name: "such a host still had a guest", change: func(w *world, _ *ft.Guest) { w.kill("f") }, edit: rebooting("f"), want: "warning"},
-		{name: "a maintenance has stopped", want: "critical", edit: func(s *ft.Status) {
+		{name: "a maintenance has stopped", want: "critical", edit: func(s *overview.Status) {
 			s.Controls = &ft.Controls{Maintenance: &ft.Maintenance{Phase: ft.MaintenanceStopped, Detail: "its program has failed", Batches: [][]ft.HostID{{"a"}}}}
 		}},
 	} {

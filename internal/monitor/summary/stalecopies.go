@@ -7,27 +7,27 @@ import (
 	"slices"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
 // StaleLine is one line about stale copies in the status or the web UI, with the command that deals with them.
 type StaleLine struct {
 	Text    string
-	Command ft.Command
+	Command overview.Command
 	Purpose string // what the command does, as in "To free the space now"
 }
 
 const freesSpace = "To free the space now"
 
-// RecoversGuest introduces the command ft.StaleCopy.Recover.
+// RecoversGuest introduces the command overview.StaleCopy.Recover.
 const RecoversGuest = "To recover the guest"
 
 // StaleByHost returns one line for each host that has stale copies, in the order of the hosts' names.
-func StaleByHost(all []ft.StaleCopy) (lines []StaleLine) {
-	all = slices.SortedStableFunc(slices.Values(all), func(a, b ft.StaleCopy) int { return cmp.Compare(a.Host, b.Host) })
+func StaleByHost(all []overview.StaleCopy) (lines []StaleLine) {
+	all = slices.SortedStableFunc(slices.Values(all), func(a, b overview.StaleCopy) int { return cmp.Compare(a.Host, b.Host) })
 	for len(all) > 0 {
-		count := slices.IndexFunc(all, func(c ft.StaleCopy) bool { return c.Host != all[0].Host })
+		count := slices.IndexFunc(all, func(c overview.StaleCopy) bool { return c.Host != all[0].Host })
 		if count < 0 {
 			count = len(all)
 		}
@@ -38,7 +38,7 @@ func StaleByHost(all []ft.StaleCopy) (lines []StaleLine) {
 }
 
 // StaleCopy returns the line about a single stale copy.
-func StaleCopy(c ft.StaleCopy) StaleLine {
+func StaleCopy(c overview.StaleCopy) StaleLine {
 	line := StaleLine{Text: fmt.Sprintf("%s is left over; %s", phrase.StaleCopy(c), c.Reason), Command: c.Help, Purpose: freesSpace}
 	if c.Recover.Line != "" {
 		line.Text += ". If the guest is not needed, discard the copy by name"
@@ -51,7 +51,7 @@ func StaleCopy(c ft.StaleCopy) StaleLine {
 }
 
 // staleOnHost summarizes the stale copies of one host.
-func staleOnHost(all []ft.StaleCopy) StaleLine {
+func staleOnHost(all []overview.StaleCopy) StaleLine {
 	if len(all) == 1 {
 		return StaleCopy(all[0])
 	}
@@ -76,7 +76,7 @@ func staleOnHost(all []ft.StaleCopy) StaleLine {
 	host := all[0].Host
 	line := StaleLine{
 		Text:    phrase.WithSize(fmt.Sprintf("%s has %d stale copies", host, len(all)), math.Round(gib*10)/10),
-		Command: ft.Command{Line: "ftctl status -o wide"}, Purpose: "To list them",
+		Command: overview.Command{Line: "ftctl status -o wide"}, Purpose: "To list them",
 	}
 	if unique > 0 {
 		line.Text += fmt.Sprintf("; %d may have the only copy of some writes", unique)

@@ -4,25 +4,28 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // This file describes guests that are shut off. Such a guest provides no service, so its protection is judged by how many hosts
 // have its data.
 
 // LacksCopy reports whether a mirrored guest is shut off, and fewer hosts have its current data than was requested.
-func LacksCopy(g *ft.GuestStatus) bool { return g.Copies != nil && len(g.Copies) < CopiesWanted(g) }
+func LacksCopy(g *overview.GuestStatus) bool {
+	return g.Copies != nil && len(g.Copies) < CopiesWanted(g)
+}
 
 // CopiesWanted returns how many hosts should have the data of a mirrored guest, including its own host.
-func CopiesWanted(g *ft.GuestStatus) int { return 1 + max(1, g.Wanted) }
+func CopiesWanted(g *overview.GuestStatus) int { return 1 + max(1, g.Wanted) }
 
 // lackOfCopies returns the warning for a guest for which LacksCopy is true.
-func lackOfCopies(g *ft.GuestStatus) ft.Condition {
+func lackOfCopies(g *overview.GuestStatus) ft.Condition {
 	text := joined(g.Name+" is missing a copy; "+g.Reason, "; ", g.Detail)
 	switch {
 	case g.Help.Line == "":
-	case g.Recovery == ft.RecoveryRestore:
+	case g.Recovery == overview.RecoveryRestore:
 		text += ". To restore it, run " + g.Help.Line
-	case g.Recovery == ft.RecoveryRepair:
+	case g.Recovery == overview.RecoveryRepair:
 		text += ": " + FormatCommand(g.Help)
 	default:
 		text += ". Run " + FormatCommand(g.Help)
@@ -32,15 +35,15 @@ func lackOfCopies(g *ft.GuestStatus) ft.Condition {
 
 // Stopped lists the shut-off guests that have data on a set of hosts.
 type Stopped struct {
-	Protected   []*ft.GuestStatus // mirrored or COLO guests whose own disks are on these hosts
-	Unprotected []*ft.GuestStatus // other guests that are defined on these hosts
-	Replicas    []*ft.GuestStatus // guests that have a replica on these hosts
+	Protected   []*overview.GuestStatus // mirrored or COLO guests whose own disks are on these hosts
+	Unprotected []*overview.GuestStatus // other guests that are defined on these hosts
+	Replicas    []*overview.GuestStatus // guests that have a replica on these hosts
 }
 
 // StoppedOn returns the shut-off guests that have data on the given hosts.
-func StoppedOn(s *ft.Status, hosts []ft.HostID) (all Stopped) {
+func StoppedOn(s *overview.Status, hosts []ft.HostID) (all Stopped) {
 	there := func(h ft.HostID) bool { return slices.Contains(hosts, h) }
-	for _, g := range Where(s, func(g *ft.GuestStatus) bool { return g.State == ft.ServiceOff }) {
+	for _, g := range Where(s, func(g *overview.GuestStatus) bool { return g.State == overview.ServiceOff }) {
 		hasReplicas := g.Pair != "" && g.Kind != ft.MechanismReplicated.String()
 		if there(g.Host) && hasReplicas {
 			all.Protected = append(all.Protected, g)
@@ -56,9 +59,9 @@ func StoppedOn(s *ft.Status, hosts []ft.HostID) (all Stopped) {
 }
 
 // Guests returns the guests that are defined on the hosts, protected or not.
-func (s Stopped) Guests() []*ft.GuestStatus { return slices.Concat(s.Protected, s.Unprotected) }
+func (s Stopped) Guests() []*overview.GuestStatus { return slices.Concat(s.Protected, s.Unprotected) }
 
 // Starting returns the guests that start when their host boots.
-func (s Stopped) Starting() []*ft.GuestStatus {
-	return slices.DeleteFunc(s.Guests(), func(g *ft.GuestStatus) bool { return g.Autostart == nil || !*g.Autostart })
+func (s Stopped) Starting() []*overview.GuestStatus {
+	return slices.DeleteFunc(s.Guests(), func(g *overview.GuestStatus) bool { return g.Autostart == nil || !*g.Autostart })
 }

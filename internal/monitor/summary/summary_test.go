@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/status"
 	"ftagent/internal/monitor/summary"
@@ -206,18 +207,18 @@ func TestAProtectedGuest(t *testing.T) {
 			}
 			why := p.Why() + p.Reason
 			switch {
-			case p.Status == ft.PairCompliant && g.State == ft.ServiceUnknown:
+			case p.Status == ft.PairCompliant && g.State == overview.ServiceUnknown:
 				t.Error("its pair is compliant")
 			case strings.Contains(why, "suspect") && strings.Contains(why, "dead"), strings.Contains(why, "on any host"):
 				t.Errorf("its pair says %q", why)
-			case g.Protection == ft.ProtectionLevelSyncing && strings.Contains(why, "no secondary"):
+			case g.Protection == overview.ProtectionLevelSyncing && strings.Contains(why, "no secondary"):
 				t.Errorf("its pair says %q", why)
 			}
 		})
 	}
 }
 
-func causes(s *ft.Status) string {
+func causes(s *overview.Status) string {
 	var keys []string
 	for _, c := range summary.Conditions(s, now) {
 		if c.Cause == "" && c.Severity == ft.SeverityCritical {
@@ -249,7 +250,7 @@ func TestEveryGuestIsCountedOnce(t *testing.T) {
 	w := rack()
 	w.kill("a")
 	s := w.status()
-	if d := cmp.Diff(&ft.GuestCount{Guests: 8, Down: 2, Unprotected: 1, Ignored: 1, Protected: 3, Off: 1}, s.GuestCount); d != "" {
+	if d := cmp.Diff(&overview.GuestCount{Guests: 8, Down: 2, Unprotected: 1, Ignored: 1, Protected: 3, Off: 1}, s.GuestCount); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 	var got []string
@@ -315,11 +316,11 @@ func TestGuestsOfABareSnapshot(t *testing.T) {
 func TestLossAgreesWithOutage(t *testing.T) {
 	s := rack().status()
 	for _, hosts := range [][]ft.HostID{{"a"}, {"a", "b"}, {"d"}, {"b", "d"}, {"d", "f"}} {
-		n := map[ft.FailureImpact]int{}
+		n := map[overview.FailureImpact]int{}
 		for _, f := range summary.Loss(s, hosts) {
 			n[f.IfLost.Impact] += len(f.Guests)
 		}
-		if o := s.OutageOf(hosts); n[ft.ImpactRestarts] != o.StartAgain || n[ft.ImpactLost] != o.Down+*o.Unpaired {
+		if o := s.OutageOf(hosts); n[overview.ImpactRestarts] != o.StartAgain || n[overview.ImpactLost] != o.Down+*o.Unpaired {
 			t.Errorf("%v: got %v, want %+v", hosts, n, o)
 		}
 	}
@@ -339,7 +340,7 @@ func TestFind(t *testing.T) {
 // A backup excuses that a guest is unprotected, and nothing else.
 func TestTroubleOfASuspendedPair(t *testing.T) {
 	for st, want := range map[ft.PairCompliance]int{ft.PairUnprotected: 0, ft.PairConflict: 1, ft.PairUnknown: 1} {
-		s := ft.Status{Pairs: []ft.PairStatus{{Name: "web", Status: st, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}}}}
+		s := overview.Status{Pairs: []overview.PairStatus{{Name: "web", Status: st, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}}}}
 		status.PublishFromPairs(&s)
 		if got := summary.Conditions(&s, now); len(got) != want {
 			t.Errorf("%v: %+v, want %d conditions", st, got, want)
@@ -352,7 +353,7 @@ func TestARackThatDiedWithTheLeader(t *testing.T) {
 	w.plain("wiki", "b")
 	w.kill("a", "b")
 	want := *w.status().GuestCount
-	w.unheard, want.Unheard = []ft.HostID{"a", "b"}, []ft.UnheardHost{{Host: "a", State: ft.ServiceDown, Guests: 1}, {Host: "b", State: ft.ServiceDown, Guests: 1}}
+	w.unheard, want.Unheard = []ft.HostID{"a", "b"}, []overview.UnheardHost{{Host: "a", State: overview.ServiceDown, Guests: 1}, {Host: "b", State: overview.ServiceDown, Guests: 1}}
 	want.Guests, want.Off = want.Guests+1, want.Off+1 // the old definition of build
 	s := w.status()
 	if d := cmp.Diff(&want, s.GuestCount); d != "" {
@@ -377,7 +378,7 @@ func TestNothingIsAdvisedBeforeAReplicaCanMissItsGuest(t *testing.T) {
 		t.Errorf("got %v, want %q and no command", all, want)
 	}
 	w.members["b"] = ft.Member{State: ft.StateDead, Left: true} // a host that says goodbye has not lost its power
-	if g := w.status().Guests[0]; g.State != ft.ServiceRunning {
+	if g := w.status().Guests[0]; g.State != overview.ServiceRunning {
 		t.Errorf("after the agent has left: got %+v, want a guest that runs", g)
 	}
 }
@@ -451,7 +452,7 @@ func TestAPauseIsNoPromiseOfAFailover(t *testing.T) {
 // A command ends its line, so that it can be pasted, and is not taken for that of the next guest.
 func TestEachCommandOfAnIncidentEndsALine(t *testing.T) {
 	part := func(name string) summary.Part {
-		return summary.Part{Guests: []*ft.GuestStatus{{Name: name}}, What: "down", Help: ft.Command{Line: "ftctl failover " + name}}
+		return summary.Part{Guests: []*overview.GuestStatus{{Name: name}}, What: "down", Help: overview.Command{Line: "ftctl failover " + name}}
 	}
 	in := summary.Incident{Text: "b is dead", Parts: []summary.Part{part("db"), part("web")}}
 	want := []string{"b is dead. db is down. Run ftctl failover db", "web is down. Run ftctl failover web"}

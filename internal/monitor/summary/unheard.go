@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -12,7 +13,7 @@ import (
 // Otherwise the leader knows at most the number of the unprotected guests on such a host.
 
 // Incomplete returns the reason why the list of guests may be incomplete, or an empty string if it is complete.
-func Incomplete(n *ft.GuestCount) string {
+func Incomplete(n *overview.GuestCount) string {
 	var hosts []ft.HostID
 	for _, u := range n.Unheard {
 		hosts = append(hosts, u.Host)
@@ -28,7 +29,7 @@ func Incomplete(n *ft.GuestCount) string {
 }
 
 // countUnnamed counts the guests on unreported hosts whose names the leader does not know.
-func countUnnamed(all []ft.UnheardHost) (n int) {
+func countUnnamed(all []overview.UnheardHost) (n int) {
 	for _, u := range all {
 		n += u.Guests
 	}
@@ -36,8 +37,8 @@ func countUnnamed(all []ft.UnheardHost) (n int) {
 }
 
 // addUnheard adds a part for the unprotected guests of an incident's hosts, if these hosts have not reported to this leader.
-func (in *Incident) addUnheard(n *ft.GuestCount) {
-	there := slices.DeleteFunc(slices.Clone(n.Unheard), func(u ft.UnheardHost) bool { return u.Remembered || !slices.Contains(in.Hosts, u.Host) })
+func (in *Incident) addUnheard(n *overview.GuestCount) {
+	there := slices.DeleteFunc(slices.Clone(n.Unheard), func(u overview.UnheardHost) bool { return u.Remembered || !slices.Contains(in.Hosts, u.Host) })
 	if len(there) == 0 {
 		return
 	}

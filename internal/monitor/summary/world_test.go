@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/status"
@@ -74,7 +75,7 @@ func (w *world) vanish(h ft.HostID, ago time.Duration) {
 }
 
 // bare returns the status without its list of guests.
-func (w *world) bare() (ft.Status, ft.View) {
+func (w *world) bare() (overview.Status, ft.View) {
 	in := view.Inputs{Now: now, Policy: ft.DefaultPolicy(), MaxAge: 10 * time.Second, Majority: true, Records: w.state.Ledger.FailoverRecords}
 	for i, h := range []ft.HostID{"a", "b", "c", "d", "e", "f"} {
 		m, away := w.members[h]
@@ -95,7 +96,7 @@ func (w *world) bare() (ft.Status, ft.View) {
 	v := assess.JoinSwaps(now, w.state, view.Build(in))
 	s := fdmatrix.Status(v.Snapshot)
 	s.Leader, s.Alarms = new(ft.HostID("e")), v.Alarms
-	s.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 9, PromoteAfterS: 20, Voters: w.voters}
+	s.Failover = &overview.FailoverTerms{Mode: "confirm", LostAfterS: 9, PromoteAfterS: 20, Voters: w.voters}
 	s.CountOthers(&v)
 	for i := range s.Pairs {
 		if p := &s.Pairs[i]; p.Mechanism.IsMirroredOrCOLO() {
@@ -105,7 +106,7 @@ func (w *world) bare() (ft.Status, ft.View) {
 	return s, v
 }
 
-func (w *world) status() *ft.Status {
+func (w *world) status() *overview.Status {
 	s, v := w.bare()
 	status.Publish(&s, now, w.state, &v)
 	s.GuestCount.Warn = w.warn

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -144,7 +145,7 @@ func (a *actions) preview(w http.ResponseWriter, r *http.Request) {
 // offersForKey returns the current offers for the guest or host that a key names, or else those for the cluster. The caller looks
 // the key up among them. A request can therefore only select an offer, and can never add arguments to a command. After an
 // error, the offers for the operations are missing.
-func (a *actions) offersForKey(ctx context.Context, s *ft.Status, key string) ([]offer, error) {
+func (a *actions) offersForKey(ctx context.Context, s *overview.Status, key string) ([]offer, error) {
 	about, _ := url.ParseQuery(key) // A malformed key matches no offer.
 	if name := about.Get("guest"); name != "" {
 		shared := sharedNames(s)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -30,12 +31,12 @@ type testActions struct {
 	work    sync.WaitGroup
 	ran     [][]string
 	refuses bool
-	edit    func(*ft.Status)
+	edit    func(*overview.Status)
 }
 
 func newTestActions(t *testing.T, role wire.Access) *testActions {
-	d := &testActions{t: t, edit: func(*ft.Status) {}}
-	source := editedSource{guests(6, 3, 12), func(s *ft.Status) {
+	d := &testActions{t: t, edit: func(*overview.Status) {}}
+	source := editedSource{guests(6, 3, 12), func(s *overview.Status) {
 		summary.Find(s, "web")[0].Archived = []ft.Archived{{Archive: "far", Points: 39, Last: today}}
 		d.edit(s)
 	}}
@@ -169,7 +170,7 @@ func TestACommandWithAnotherEffectIsShownAgain(t *testing.T) {
 	}
 	wantAll(t, d.click("?guest=web", "Move", ""), "would move to host-4", "host-4 in rack r2, which has a replica")
 	effect = "would move to host-5"
-	d.edit = func(s *ft.Status) { summary.Find(s, "web")[0].Replica = "host-5" }
+	d.edit = func(s *overview.Status) { summary.Find(s, "web")[0].Replica = "host-5" }
 	page := d.answer("")
 	wantAll(t, page, `data-state="asking"`, "The cluster has changed, so nothing was done", "would move to host-5", "host-5 in rack r3, which has a replica")
 	wantNone(t, page, "would move to host-4", "--yes")
@@ -228,7 +229,7 @@ func TestOnlyWhatIsOfferedRuns(t *testing.T) {
 func TestANameIsOneArgumentAndText(t *testing.T) {
 	name := hostile("--all")[:150]
 	d := newTestActions(t, wire.AccessAdmin)
-	d.edit = func(s *ft.Status) { summary.Find(s, "web")[0].Name = name }
+	d.edit = func(s *overview.Status) { summary.Find(s, "web")[0].Name = name }
 	page := d.click("?guest="+url.QueryEscape(name), "Power off", "")
 	if strings.Contains(page, "<script>doc") || strings.Contains(page, "<img src=x") || strings.ContainsAny(page, "\x1b\u202e") {
 		t.Error("the name has become a part of the page")
@@ -241,14 +242,14 @@ func TestANameIsOneArgumentAndText(t *testing.T) {
 
 func TestNamesakesAreToldApart(t *testing.T) {
 	d := newTestActions(t, wire.AccessAdmin)
-	d.edit = func(s *ft.Status) { summary.Find(s, "ldap")[0].Name = "web" }
+	d.edit = func(s *overview.Status) { summary.Find(s, "ldap")[0].Name = "web" }
 	d.click("?guest=uuid-6", "Shut down", "")
 	d.wantRan("stop uuid-6 --dry-run")
 }
 
 func TestAGuestWithoutAReplicaIsOfferedOne(t *testing.T) {
 	d := newTestActions(t, wire.AccessAdmin)
-	d.edit = func(s *ft.Status) { summary.Find(s, "web")[0].Replica = "" }
+	d.edit = func(s *overview.Status) { summary.Find(s, "web")[0].Replica = "" }
 	d.click("?guest=web", "Protect", "")
 	d.wantRan("protect web --dry-run")
 }
@@ -259,7 +260,7 @@ func TestAHostIsOpenedAsItWasClosed(t *testing.T) {
 		"uncordon host-3":       {Cordons: []ft.Control{{Target: "host-3"}}},
 	} {
 		d := newTestActions(t, wire.AccessOperator)
-		d.edit = func(s *ft.Status) { s.Controls = &controls }
+		d.edit = func(s *overview.Status) { s.Controls = &controls }
 		d.click("", "Reopen", "")
 		d.wantRan(want + " --dry-run")
 	}
@@ -273,14 +274,14 @@ func TestTheViewDoesNotWaitForTheArchive(t *testing.T) {
 		t.Error("a damaged point is offered")
 	}
 	d.Points = func(context.Context, string) ([]Point, error) { return nil, errors.New("far is <silent>") }
-	d.edit = func(s *ft.Status) { summary.Find(s, "web")[0].Archived[0].Points++ }
+	d.edit = func(s *overview.Status) { summary.Find(s, "web")[0].Archived[0].Points++ }
 	d.view("?guest=web")
 	wantAll(t, d.view("?guest=web"), "far is &lt;silent&gt;")
 }
 
 func TestARollbackIsRunningWork(t *testing.T) {
 	d := newTestActions(t, wire.AccessViewer)
-	d.edit = func(s *ft.Status) {
+	d.edit = func(s *overview.Status) {
 		s.Restores = []ft.RestoreProgress{{Guest: "web", Stage: ft.RestoreWriting, DoneBytes: 1, LeftBytes: 3}}
 	}
 	wantAll(t, d.view("?guest=web"), "is being restored; ", `<progress max="100" value="25"`)

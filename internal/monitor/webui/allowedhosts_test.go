@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 func TestAGuestIsOfferedOnlyItsAllowedHosts(t *testing.T) {
-	s := &ft.Status{Hosts: []ft.HostStatus{{Host: ft.Host{Name: "a"}}, {Host: ft.Host{Name: "b"}}, {Host: ft.Host{Name: "c"}}}}
+	s := &overview.Status{Hosts: []overview.HostStatus{{Host: ft.Host{Name: "a"}}, {Host: ft.Host{Name: "b"}}, {Host: ft.Host{Name: "c"}}}}
 	var got []string
-	for _, c := range destinations(s, &ft.GuestStatus{Host: "a", AllowedHosts: ft.AllowedHosts{"a", "c"}}) {
+	for _, c := range destinations(s, &overview.GuestStatus{Host: "a", AllowedHosts: ft.AllowedHosts{"a", "c"}}) {
 		got = append(got, c.Text)
 	}
 	if want := []string{"the host of its replica", "c"}; !slices.Equal(got, want) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // bar is the template data for a bar that shows how a host's memory or storage is divided. Short is zero unless running guests
@@ -16,7 +17,7 @@ type bar struct {
 }
 
 // memoryBar returns the bar of a host's memory, or nil if that is unknown or the host is dead.
-func memoryBar(h *ft.HostStatus) *bar {
+func memoryBar(h *overview.HostStatus) *bar {
 	if h.State == ft.StateDead || h.Capacity.MemoryMiB <= 0 {
 		return nil
 	}
@@ -33,7 +34,7 @@ func memoryBar(h *ft.HostStatus) *bar {
 }
 
 // diskBar returns the bar of a host's storage, or nil if that is unknown or the host is dead.
-func diskBar(h *ft.HostStatus) *bar {
+func diskBar(h *overview.HostStatus) *bar {
 	if h.State == ft.StateDead || h.Capacity.DiskGiB <= 0 || !h.Capacity.DiskKnown() {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/test/pagetest"
@@ -25,11 +25,11 @@ func personOf(t *testing.T, d *testActions) *pagetest.Person {
 func TestBrowserSelectionRefersToGuests(t *testing.T) {
 	d := newTestActions(t, wire.AccessAdmin)
 	var areOff atomic.Bool
-	d.edit = func(s *ft.Status) {
+	d.edit = func(s *overview.Status) {
 		loseReplicaOfWeb(s)
 		if areOff.Load() { // This moves the rows of both guests to the end.
-			summary.Find(s, "git")[0].State = ft.ServiceOff
-			summary.Find(s, "ldap")[0].State = ft.ServiceOff
+			summary.Find(s, "git")[0].State = overview.ServiceOff
+			summary.Find(s, "ldap")[0].State = overview.ServiceOff
 			summary.Fill(s, s.Guests, nil)
 		}
 	}
@@ -78,7 +78,7 @@ func TestBrowserSelectionRefersToGuests(t *testing.T) {
 
 func TestBrowserOnAPhone(t *testing.T) {
 	d := newTestActions(t, wire.AccessAdmin)
-	d.edit = func(s *ft.Status) {
+	d.edit = func(s *overview.Status) {
 		mail := summary.Find(s, "mail")[0]
 		mail.Name, mail.Host = "customer-portal-db-01", "kvm-berlin-rack-07"
 	}

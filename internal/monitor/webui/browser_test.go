@@ -17,6 +17,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/test/pagetest"
 )
@@ -111,7 +112,7 @@ func TestBrowserKeyboard(t *testing.T) {
 // changing is a cluster that changes while somebody looks.
 type changing struct{ atomic.Pointer[made] }
 
-func (c *changing) Status(ctx context.Context) (ft.Status, error) { return c.Load().Status(ctx) }
+func (c *changing) Status(ctx context.Context) (overview.Status, error) { return c.Load().Status(ctx) }
 
 func (c *changing) History(ctx context.Context) (wire.History, error) { return c.Load().History(ctx) }
 func (c *changing) Plans(ctx context.Context) (wire.PlanList, error)  { return c.Load().Plans(ctx) }

@@ -5,14 +5,14 @@ package webui
 import (
 	"testing"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/test/pagetest"
 )
 
 func TestBrowserLeadsFromAProblemToItsRemedy(t *testing.T) {
 	d := newTestActions(t, wire.AccessAdmin).logging(fiveIncidents()...)
-	d.edit = func(s *ft.Status) {
+	d.edit = func(s *overview.Status) {
 		lackAVoter(s)
 		moveAllOff(s)
 		s.HostsByName()["host-3"].Draining = true

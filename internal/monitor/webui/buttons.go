@@ -1,7 +1,7 @@
 package webui
 
 import (
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -9,7 +9,7 @@ import (
 // and an agent's read-only web UI has none.
 
 // ForGuest returns the buttons of a guest, the most commonly used first.
-func (v *view) ForGuest(g *ft.GuestStatus) []offer {
+func (v *view) ForGuest(g *overview.GuestStatus) []offer {
 	if !v.Acts {
 		return nil
 	}
@@ -29,7 +29,9 @@ func (v *view) ForPoint(p Point) []offer {
 }
 
 // ForHost returns the buttons of a host.
-func (v *view) ForHost(h *ft.HostStatus) []offer { return v.actions.permitted(hostOffers(&v.S, h)) }
+func (v *view) ForHost(h *overview.HostStatus) []offer {
+	return v.actions.permitted(hostOffers(&v.S, h))
+}
 
 // ForPlan returns the buttons of the placement view.
 func (v *view) ForPlan() []offer { return v.actions.permitted(planOffers(&v.S, v.Plan)) }

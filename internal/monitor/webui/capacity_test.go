@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -25,7 +26,7 @@ func newCrowded() crowded {
 	return crowded{m}
 }
 
-func (m crowded) Status(context.Context) (ft.Status, error) {
+func (m crowded) Status(context.Context) (overview.Status, error) {
 	s := fdmatrix.Status(m.s)
 	s.Leader = &m.s.Hosts[0].Name
 	summary.AddCapacity(&s, m.s)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -12,25 +13,25 @@ import (
 
 // drain is the template data for the progress of a host's drain.
 type drain struct {
-	Left     string     // Left counts the guests and replicas that are still on the host. It is empty if there are none.
-	IsMoving bool       // IsMoving is true while the cluster is at work that may empty the host.
-	Help     ft.Command // Help continues a drain that has stopped, or says why it cannot.
+	Left     string           // Left counts the guests and replicas that are still on the host. It is empty if there are none.
+	IsMoving bool             // IsMoving is true while the cluster is at work that may empty the host.
+	Help     overview.Command // Help continues a drain that has stopped, or says why it cannot.
 }
 
 // drainOf returns the progress of a host's drain, or nil if the host is not drained or its guests are unknown.
-func (v *view) drainOf(h *ft.HostStatus) *drain {
+func (v *view) drainOf(h *overview.HostStatus) *drain {
 	if !h.Draining || h.State != ft.StateAlive {
 		return nil
 	}
 	var running, stopped, replicas, runningProtected int
-	var unprotected []*ft.GuestStatus
+	var unprotected []*overview.GuestStatus
 	for i := range v.S.Guests {
 		g := &v.S.Guests[i]
 		if g.Host == h.Name && g.Pair == "" {
 			unprotected = append(unprotected, g)
 		}
 		switch {
-		case g.Host == h.Name && g.State == ft.ServiceOff:
+		case g.Host == h.Name && g.State == overview.ServiceOff:
 			stopped++
 		case g.Host == h.Name:
 			running++
@@ -57,19 +58,19 @@ func (v *view) drainOf(h *ft.HostStatus) *drain {
 
 // hostState is the template data for the words that follow a host's name.
 type hostState struct {
-	*ft.HostStatus
+	*overview.HostStatus
 	IsEmpty bool // IsEmpty is true if the host's drain is complete.
 }
 
 // StateOf returns the state of a host.
-func (v *view) StateOf(h *ft.HostStatus) hostState {
+func (v *view) StateOf(h *overview.HostStatus) hostState {
 	d := v.drainOf(h)
 	return hostState{HostStatus: h, IsEmpty: d != nil && d.Left == ""}
 }
 
 // returnOffers returns the action that brings back the guests that prefer a host, if there are any and the host accepts them.
-func returnOffers(s *ft.Status, h *ft.HostStatus) []offer {
-	isAway := func(g *ft.GuestStatus) bool {
+func returnOffers(s *overview.Status, h *overview.HostStatus) []offer {
+	isAway := func(g *overview.GuestStatus) bool {
 		return g.PreferredHost == h.Name && g.Host != h.Name && !g.Failback.Open()
 	}
 	if !h.Open() || len(summary.Where(s, isAway)) == 0 {

@@ -6,16 +6,17 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
 func TestADrainThatOnlyAnUnprotectedGuestHoldsUpAdvisesProtectingIt(t *testing.T) {
-	for state, left := range map[ft.Service]string{ft.ServiceRunning: "1 guest.", ft.ServiceOff: "1 stopped guest."} {
+	for state, left := range map[overview.Service]string{overview.ServiceRunning: "1 guest.", overview.ServiceOff: "1 stopped guest."} {
 		d := newTestActions(t, wire.AccessOperator)
-		d.edit = func(s *ft.Status) {
+		d.edit = func(s *overview.Status) {
 			moveAllOff(s)
 			s.HostsByName()["host-1"].Draining = true
-			s.Guests = append(slices.Clone(s.Guests), ft.GuestStatus{Name: "old", UUID: "uuid-old", Host: "host-1", State: state})
+			s.Guests = append(slices.Clone(s.Guests), overview.GuestStatus{Name: "old", UUID: "uuid-old", Host: "host-1", State: state})
 		}
 		page := d.view("?host=host-1")
 		wantAll(t, page, "Still on this host: "+left, "ftctl protect old")
@@ -46,7 +47,7 @@ func TestTheCancelButtonsSayWhatBecomesOfAClosedHost(t *testing.T) {
 			run := ft.Run{Plan: ft.Plan{ID: "p-1"}, Outcome: ft.RunRunning}
 			d.Source = withRun{d.Source, run}
 			d.site.source = d.Source
-			d.edit = func(s *ft.Status) {
+			d.edit = func(s *overview.Status) {
 				s.Run = new(run.Summary())
 				s.Controls = &ft.Controls{}
 				if tt.action == "drain" {
@@ -62,11 +63,11 @@ func TestTheCancelButtonsSayWhatBecomesOfAClosedHost(t *testing.T) {
 
 func TestAHostWhoseDrainHasFinishedIsEmpty(t *testing.T) {
 	d := newTestActions(t, wire.AccessOperator)
-	drainHost := func(s *ft.Status) { s.HostsByName()["host-1"].Draining = true }
+	drainHost := func(s *overview.Status) { s.HostsByName()["host-1"].Draining = true }
 	for _, view := range []string{"", "?tab=hosts", "?host=host-1"} {
 		d.edit = drainHost
 		wantAll(t, d.view(view), "<b>draining</b>")
-		d.edit = func(s *ft.Status) { drainHost(s); moveAllOff(s) }
+		d.edit = func(s *overview.Status) { drainHost(s); moveAllOff(s) }
 		wantAll(t, d.view(view), "<b>empty</b>")
 		wantNone(t, d.view(view), "<b>draining</b>")
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 const (
@@ -85,7 +86,7 @@ func (q query) findsEvent(e ft.Event) bool {
 }
 
 // isAboutGuest reports whether an event belongs to the history of a guest. pair is the pair that the guest has or had.
-func isAboutGuest(e ft.Event, g *ft.GuestStatus, pair string) bool {
+func isAboutGuest(e ft.Event, g *overview.GuestStatus, pair string) bool {
 	aboutPair := pair != "" && e.Pair == pair
 	aboutGroup := g.Group != "" && e.Group == g.Group
 	affects := slices.ContainsFunc(e.Affected, func(a ft.AffectedGuest) bool { return a.Guest == g.Name || a.Pair != "" && a.Pair == pair })

@@ -8,20 +8,21 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
 // oneGuest is the template data for the view of a single guest.
 type oneGuest struct {
-	*ft.GuestStatus
+	*overview.GuestStatus
 	Details []summary.Detail
 	Alarms  []ft.Alarm
 	Problem *ft.Condition // Problem is the guest's most severe problem, or nil.
 	// NoFailback is why a guest with a preferred host has no button to fail it back, or empty.
 	NoFailback string
 	Hardware   hardware
-	Console    ft.Command // Console opens the guest's console. It is the zero value if the guest has no process.
-	Timeline   *timeline  // Timeline is nil if there is nothing to list, or the web UI is read-only.
+	Console    overview.Command // Console opens the guest's console. It is the zero value if the guest has no process.
+	Timeline   *timeline        // Timeline is nil if there is nothing to list, or the web UI is read-only.
 	// Exposure says how long the guest was not protected. It is nil if nothing is recorded.
 	Exposure *ft.PairExposure
 }
@@ -38,7 +39,7 @@ func (s *site) showGuest(ctx context.Context, v *view) {
 	v.One = &oneGuest{GuestStatus: g, Details: summary.Details(&v.S, g), Alarms: summary.AlarmsOf(&v.S, g), Problem: summary.WorstProblemOf(&v.S, g, time.Now())}
 	v.Title = fmt.Sprintf("%s %s", g.Called(), summary.Verdict(g))
 	s.showWork(ctx, v, g)
-	if g.State == ft.ServiceRunning || g.State == ft.ServicePaused {
+	if g.State == overview.ServiceRunning || g.State == overview.ServicePaused {
 		v.One.Console = v.consoleCommand(key)
 	}
 	if v.Acts && g.PreferredHost != "" {
@@ -59,14 +60,14 @@ func (s *site) showGuest(ctx context.Context, v *view) {
 }
 
 // consoleCommand returns the command that opens a guest's console. It reaches the cluster as ftctl web does.
-func (v *view) consoleCommand(guest string) ft.Command {
+func (v *view) consoleCommand(guest string) overview.Command {
 	var flags strings.Builder
 	if v.Acts {
 		for _, flag := range v.actions.Flags {
 			flags.WriteString(" " + text.Shell(flag))
 		}
 	}
-	return ft.Command{Line: summary.Command("ftctl console", guest, flags.String())}
+	return overview.Command{Line: summary.Command("ftctl console", guest, flags.String())}
 }
 
 // Exposed returns three formatted durations, for which the guest had no replica, shared a fault domain with its replica, and

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -26,8 +27,8 @@ func TestAGuestKeepsItsHistoryAfterItsProtectionHasEnded(t *testing.T) {
 		ft.Event{Kind: ft.EventMove, Pair: "first-name", Text: "copying first-name to host-2: done"},
 		ft.Event{Kind: ft.EventMove, Pair: "web", Text: "copying web to host-3: done"},
 	)
-	d.edit = func(s *ft.Status) {
-		s.Guests = append(slices.Clone(s.Guests), ft.GuestStatus{Name: "old", UUID: "uuid-old", Host: "host-1", State: ft.ServiceRunning, Protection: ft.ProtectionLevelNone})
+	d.edit = func(s *overview.Status) {
+		s.Guests = append(slices.Clone(s.Guests), overview.GuestStatus{Name: "old", UUID: "uuid-old", Host: "host-1", State: overview.ServiceRunning, Protection: overview.ProtectionLevelNone})
 	}
 	page := d.view("?guest=old")
 	wantAll(t, page, "copying first-name to host-2")

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -15,7 +16,7 @@ import (
 
 // guestOffers returns the actions for a guest, the most commonly used first. key is an unambiguous name of the guest.
 // hardware is nil if it is unknown, and the guest's disks then cannot be resized.
-func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.GuestHardware) (all []offer) {
+func guestOffers(s *overview.Status, g *overview.GuestStatus, key string, hardware *wire.GuestHardware) (all []offer) {
 	add := func(role wire.Access, o offer) {
 		o.role = role
 		o.guest = key
@@ -24,8 +25,8 @@ func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.Gue
 		all = append(all, o)
 	}
 	mirrored := g.Kind == ft.MechanismMirror.String()
-	runs := g.State == ft.ServiceRunning
-	present := runs || g.State == ft.ServiceOff
+	runs := g.State == overview.ServiceRunning
+	present := runs || g.State == overview.ServiceOff
 	if g.Kind == "" && present {
 		add(wire.AccessAdmin, offer{
 			Label: "Protect", About: "Its disks are mirrored to other hosts. If its own host is lost, it boots there.",
@@ -45,10 +46,10 @@ func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.Gue
 	if !mirrored {
 		return all
 	}
-	if g.State == ft.ServiceOff || g.Recovery == ft.RecoveryRepair {
+	if g.State == overview.ServiceOff || g.Recovery == overview.RecoveryRepair {
 		add(wire.AccessOperator, startOffer("The guest starts on the host that has its newest data."))
 	}
-	if g.Recovery == ft.RecoveryConfirm {
+	if g.Recovery == overview.RecoveryConfirm {
 		add(wire.AccessOperator, offer{Label: "Fail over", About: "The guest boots from a replica. Its memory contents are lost.", command: "failover", Typed: g.Called()})
 	}
 	if present && g.Replica == "" && g.Sync == nil {
@@ -75,7 +76,7 @@ func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.Gue
 			Choices: []choice{choiceOf("for a week", "--keep", "7d"), choiceOf("for a day", "--keep", "1d"), choiceOf("for 30 days", "--keep", "30d")},
 		})
 	}
-	if runs || g.State == ft.ServiceOff && len(g.Copies) > 1 {
+	if runs || g.State == overview.ServiceOff && len(g.Copies) > 1 {
 		add(wire.AccessOperator, offer{Label: "Verify", About: "Each replica is compared with the guest's disks. What differs on it is saved, and then overwritten.", command: "verify"})
 	}
 	if runs {
@@ -88,7 +89,7 @@ func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.Gue
 		add(wire.AccessOperator, offer{Label: "Reboot", About: "The guest is asked to reboot. It stays on its host, and stays protected.", command: "reboot"})
 		add(wire.AccessOperator, offer{Label: "Shut down", About: "The guest is asked to shut down. It keeps its replicas, and is not failed over.", command: "stop"})
 	}
-	if runs || g.State == ft.ServicePaused {
+	if runs || g.State == overview.ServicePaused {
 		add(wire.AccessOperator, offer{
 			Label: "Power off", About: "The guest is switched off immediately, and loses what it has not written to its disks.",
 			command: "stop", flags: []string{"--force"}, Typed: g.Called(),
@@ -102,7 +103,7 @@ func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.Gue
 }
 
 // mayFailBack reports whether a guest is away from its preferred host, and that host is online.
-func mayFailBack(s *ft.Status, g *ft.GuestStatus) bool { return whyNoFailback(s, g) == "" }
+func mayFailBack(s *overview.Status, g *overview.GuestStatus) bool { return whyNoFailback(s, g) == "" }
 
 func startOffer(about string) offer {
 	return offer{
@@ -111,7 +112,7 @@ func startOffer(about string) offer {
 	}
 }
 
-func failbackOffer(g *ft.GuestStatus) offer {
+func failbackOffer(g *overview.GuestStatus) offer {
 	return offer{Label: "Fail back", About: "The guest returns to its preferred host, " + string(g.PreferredHost) + ", without stopping.", command: "failback"}
 }
 
@@ -119,7 +120,7 @@ func failbackOffer(g *ft.GuestStatus) offer {
 const aboutPreferredHost = " The destination becomes the guest's preferred host."
 
 // preferOffer returns the action that sets a guest's preferred host. The default choice is its current host.
-func preferOffer(s *ft.Status, g *ft.GuestStatus) offer {
+func preferOffer(s *overview.Status, g *overview.GuestStatus) offer {
 	var others []choice
 	for i := range s.Hosts {
 		if h := &s.Hosts[i]; h.Name != g.Host && !h.IsWitness() && g.AllowedHosts.Permits(&h.Host) {
@@ -133,7 +134,7 @@ func preferOffer(s *ft.Status, g *ft.GuestStatus) offer {
 	}
 }
 
-func unprotectOffer(g *ft.GuestStatus) offer {
+func unprotectOffer(g *overview.GuestStatus) offer {
 	return offer{Label: "Unprotect", About: "The guest's replicas are deleted. If its host is lost, the guest stays down.", command: "unprotect", Typed: g.Called()}
 }
 
@@ -168,7 +169,7 @@ func replicaChoices(least, usual int) (all []choice) {
 }
 
 // destinations returns the hosts to which a guest can be moved. The default choice is the host of its replica.
-func destinations(s *ft.Status, g *ft.GuestStatus) []choice {
+func destinations(s *overview.Status, g *overview.GuestStatus) []choice {
 	var hosts []choice
 	replicas := summary.SetOfGuest(g)
 	for i := range s.Hosts {
@@ -191,7 +192,7 @@ func destinations(s *ft.Status, g *ft.GuestStatus) []choice {
 
 // rollbackOffers returns a rollback action for each undamaged restore point. The command names the archive, because each
 // archive numbers its restore points independently.
-func rollbackOffers(g *ft.GuestStatus, key string, points []Point) (all []offer) {
+func rollbackOffers(g *overview.GuestStatus, key string, points []Point) (all []offer) {
 	for _, p := range points {
 		if p.Damaged {
 			continue
@@ -206,7 +207,7 @@ func rollbackOffers(g *ft.GuestStatus, key string, points []Point) (all []offer)
 }
 
 // rollbackEffect says what a rollback does. Whether the current state can be saved is left to the dry run, which asks the archive.
-func rollbackEffect(g *ft.GuestStatus, p Point) string {
+func rollbackEffect(g *overview.GuestStatus, p Point) string {
 	if g.Lost != nil {
 		return fmt.Sprintf("The guest has no usable copy left, so all of its writes since %s are lost.", clock(p.Taken))
 	}

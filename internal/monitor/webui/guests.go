@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
 // guestTable is the template data for a table of guests with its filters.
 type guestTable struct {
-	list[*ft.GuestStatus]
+	list[*overview.GuestStatus]
 	Columns []column
 	// Total, Counts and AtRisk count the guests before the search and the filter are applied.
 	Total  int
@@ -33,19 +33,19 @@ const guestsShown = 50
 // sortKeys has the name of each sortable column from left to right, and the text by which the column is sorted.
 var sortKeys = []struct {
 	name string
-	of   func(*ft.GuestStatus) string
+	of   func(*overview.GuestStatus) string
 }{
-	{"guest", (*ft.GuestStatus).Called},
-	{"state", func(g *ft.GuestStatus) string { return string(g.State) }},
+	{"guest", (*overview.GuestStatus).Called},
+	{"state", func(g *overview.GuestStatus) string { return string(g.State) }},
 	{"protection", summary.Protection},
-	{"kind", func(g *ft.GuestStatus) string { return g.Kind }},
-	{"host", func(g *ft.GuestStatus) string { return string(g.Host) }},
-	{"replica", func(g *ft.GuestStatus) string { return string(g.Replica) }},
+	{"kind", func(g *overview.GuestStatus) string { return g.Kind }},
+	{"host", func(g *overview.GuestStatus) string { return string(g.Host) }},
+	{"replica", func(g *overview.GuestStatus) string { return string(g.Replica) }},
 	{"verified", verifiedKey},
 }
 
 // verifiedKey sorts the guests that were never verified before all others that can be verified.
-func verifiedKey(g *ft.GuestStatus) string {
+func verifiedKey(g *overview.GuestStatus) string {
 	if on := summary.VerifiedOn(g); on != "never" {
 		return on
 	}
@@ -54,9 +54,9 @@ func verifiedKey(g *ft.GuestStatus) string {
 
 // newGuestTable filters and sorts guests as a query says, and returns the requested page. guests is sorted with the worst first,
 // and n has their numbers.
-func newGuestTable(guests []ft.GuestStatus, n *ft.GuestCount, q query) guestTable {
+func newGuestTable(guests []overview.GuestStatus, n *overview.GuestCount, q query) guestTable {
 	t := guestTable{Total: n.Guests, Counts: filterCounts(guests, n, q.Only)}
-	var rows []*ft.GuestStatus
+	var rows []*overview.GuestStatus
 	for i := range guests {
 		g := &guests[i]
 		if summary.AtRisk(g) {
@@ -85,14 +85,14 @@ func newGuestTable(guests []ft.GuestStatus, n *ft.GuestCount, q query) guestTabl
 }
 
 // sortGuests sorts guests by a key, and those with the same key by name. It ignores the case.
-func sortGuests(all []*ft.GuestStatus, keyOf func(*ft.GuestStatus) string, descending bool) {
-	keys := make(map[*ft.GuestStatus]string, len(all))
-	names := make(map[*ft.GuestStatus]string, len(all))
+func sortGuests(all []*overview.GuestStatus, keyOf func(*overview.GuestStatus) string, descending bool) {
+	keys := make(map[*overview.GuestStatus]string, len(all))
+	names := make(map[*overview.GuestStatus]string, len(all))
 	for _, g := range all {
 		names[g] = strings.ToLower(g.Called())
 		keys[g] = strings.ToLower(keyOf(g))
 	}
-	slices.SortStableFunc(all, func(a, b *ft.GuestStatus) int {
+	slices.SortStableFunc(all, func(a, b *overview.GuestStatus) int {
 		order := text.CompareNatural(keys[a], keys[b])
 		if descending {
 			order = -order
@@ -102,7 +102,7 @@ func sortGuests(all []*ft.GuestStatus, keyOf func(*ft.GuestStatus) string, desce
 }
 
 // filterCounts returns the counters that ftctl status shows, and the one that is selected as a filter even if it is zero.
-func filterCounts(guests []ft.GuestStatus, n *ft.GuestCount, only string) []summary.StateCount {
+func filterCounts(guests []overview.GuestStatus, n *overview.GuestCount, only string) []summary.StateCount {
 	shown := summary.ShownCounts(n, guests)
 	return slices.DeleteFunc(summary.StateCounts(n), func(c summary.StateCount) bool {
 		return string(c.DisplayState) != only && !slices.Contains(shown, c)

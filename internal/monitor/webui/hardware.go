@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -45,7 +46,7 @@ type placedGuest struct {
 }
 
 // of returns the hardware of a guest, and asks its host unless it has just answered.
-func (c *hardwareCache) of(ctx context.Context, from Source, s *ft.Status, g *ft.GuestStatus) hardware {
+func (c *hardwareCache) of(ctx context.Context, from Source, s *overview.Status, g *overview.GuestStatus) hardware {
 	if h := s.HostsByName()[g.Host]; h == nil || h.State != ft.StateAlive || g.UUID == "" {
 		return hardware{Error: "its host is not reporting it"}
 	}

@@ -10,22 +10,23 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
 // oneHost is the template data for the view of a single host.
 type oneHost struct {
-	*ft.HostStatus
+	*overview.HostStatus
 	Details     []summary.Detail
 	Labels      []string // Labels are the host's labels, such as rack=r1.
 	Replicas    []replica
-	StaleCopies []ft.StaleCopy
+	StaleCopies []overview.StaleCopy
 	Drain       *drain // Drain is nil unless the host is drained.
 }
 
 // replica is a guest that has a replica on the host that is shown.
 type replica struct {
-	*ft.GuestStatus
+	*overview.GuestStatus
 	InSync bool
 }
 
@@ -43,9 +44,9 @@ func (v *view) showHost(events []ft.Event) {
 	v.Title = fmt.Sprintf("%s is %v - ftagent", name, h.State)
 	v.OneHost = &oneHost{
 		HostStatus: h.HostStatus, Details: hostDetails(&v.S, h.HostStatus), Labels: labelsOf(h.Labels), Replicas: replicasOn(&v.S, h), Drain: v.drainOf(h.HostStatus),
-		StaleCopies: slices.DeleteFunc(slices.Clone(v.S.StaleCopies), func(c ft.StaleCopy) bool { return c.Host != name }),
+		StaleCopies: slices.DeleteFunc(slices.Clone(v.S.StaleCopies), func(c overview.StaleCopy) bool { return c.Host != name }),
 	}
-	guests := slices.DeleteFunc(slices.Clone(v.S.Guests), func(g ft.GuestStatus) bool { return g.Host != name })
+	guests := slices.DeleteFunc(slices.Clone(v.S.Guests), func(g overview.GuestStatus) bool { return g.Host != name })
 	v.Guests = newGuestTable(guests, summary.Count(guests), v.Query)
 	names := append([]string{string(name)}, v.OneHost.Labels...)
 	v.Events = newest(events, historyShown, func(e ft.Event) bool { return e.Host == name || e.From == name || mentions(e, names) })
@@ -56,7 +57,7 @@ func (v *view) showHost(events []ft.Event) {
 }
 
 // replicasOn returns the replicas on a host, sorted by name.
-func replicasOn(s *ft.Status, h *host) (all []replica) {
+func replicasOn(s *overview.Status, h *host) (all []replica) {
 	pairs := s.PairsByName()
 	for _, g := range h.Replicas {
 		inSync := slices.Contains(summary.SetOf(pairs[g.Pair]).InSync(), h.Name)
@@ -77,7 +78,7 @@ func labelsOf(l ft.Labels) (all []string) {
 }
 
 // hostDetails describes the role and the versions of a host. Details without a text are omitted.
-func hostDetails(s *ft.Status, h *ft.HostStatus) []summary.Detail {
+func hostDetails(s *overview.Status, h *overview.HostStatus) []summary.Detail {
 	var all []summary.Detail
 	add := func(label, description string) {
 		if description != "" {
@@ -97,7 +98,7 @@ func hostDetails(s *ft.Status, h *ft.HostStatus) []summary.Detail {
 }
 
 // roleOf returns the part that a host plays in the election of the leader.
-func roleOf(s *ft.Status, h *ft.HostStatus) string {
+func roleOf(s *overview.Status, h *overview.HostStatus) string {
 	switch {
 	case s.Leader != nil && *s.Leader == h.Name:
 		return "leader"

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -68,7 +69,7 @@ func (l *large) add(e ft.Event) {
 	l.events = append(l.events, e)
 }
 
-func (l *large) Status(ctx context.Context) (ft.Status, error) {
+func (l *large) Status(ctx context.Context) (overview.Status, error) {
 	s, err := l.crowded.Status(ctx)
 	s.Settled = true
 	s.Failover.Voters = []ft.HostID{"host-1", "host-3", "host-5"}

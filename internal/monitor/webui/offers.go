@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -84,7 +85,7 @@ func (o offer) findChoice(key string) (c choice, found bool) {
 
 // hostOffers returns the actions for a host. If the host is drained as part of a fault domain, Reopen applies to that whole
 // fault domain.
-func hostOffers(s *ft.Status, h *ft.HostStatus) (all []offer) {
+func hostOffers(s *overview.Status, h *overview.HostStatus) (all []offer) {
 	add := func(target string, o offer) {
 		o.role = wire.AccessOperator
 		o.host = h.Name
@@ -114,7 +115,7 @@ func hostOffers(s *ft.Status, h *ft.HostStatus) (all []offer) {
 }
 
 // planOffers returns the actions of the placement view. p is the plan that is shown, and may be nil.
-func planOffers(s *ft.Status, p *plan) (all []offer) {
+func planOffers(s *overview.Status, p *plan) (all []offer) {
 	if p != nil && p.Proposed && p.All > 0 {
 		all = append(all, offer{
 			Label: "Apply", Title: "Apply plan " + p.ID, About: "The cluster executes the moves in this plan.",
@@ -133,16 +134,16 @@ func planOffers(s *ft.Status, p *plan) (all []offer) {
 	return append(all, pauseOffers(s)...)
 }
 
-func planRuns(s *ft.Status) bool { return s.Run != nil && s.Run.Outcome == ft.RunRunning }
+func planRuns(s *overview.Status) bool { return s.Run != nil && s.Run.Outcome == ft.RunRunning }
 
-func pauseOf(s *ft.Status) *ft.Pause { return cmp.Or(s.Controls, &ft.Controls{}).Pause }
+func pauseOf(s *overview.Status) *ft.Pause { return cmp.Or(s.Controls, &ft.Controls{}).Pause }
 
 func resumeOffer() offer {
 	return offer{Label: "Resume", Title: "Resume all moves", About: "Moves and automatic failovers start again.", role: wire.AccessOperator, command: "resume"}
 }
 
 // pauseOffers returns the Pause action. It returns nil during a pause, when the pause notice shows the Resume button instead.
-func pauseOffers(s *ft.Status) []offer {
+func pauseOffers(s *overview.Status) []offer {
 	if pauseOf(s) != nil {
 		return nil
 	}
@@ -156,7 +157,7 @@ func pauseOffers(s *ft.Status) []offer {
 	}}
 }
 
-func cancelOffer(s *ft.Status) offer {
+func cancelOffer(s *overview.Status) offer {
 	about := "The plan starts no more moves."
 	if s.Controls != nil && len(s.Controls.Drains) > 0 {
 		about += " If the plan belongs to a drain, the drain ends too, but its host stays closed until you reopen it."

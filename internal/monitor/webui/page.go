@@ -22,6 +22,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -39,7 +40,7 @@ type Source interface {
 
 // Leader is the part of a Source that the cluster's leader answers.
 type Leader interface {
-	Status(ctx context.Context) (ft.Status, error)
+	Status(ctx context.Context) (overview.Status, error)
 	History(ctx context.Context) (wire.History, error)
 	Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error]
 	Plans(ctx context.Context) (wire.PlanList, error)

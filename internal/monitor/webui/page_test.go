@@ -17,6 +17,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
@@ -35,9 +36,9 @@ type made struct {
 	bare []ft.HostView
 }
 
-func (m made) Status(context.Context) (ft.Status, error) {
+func (m made) Status(context.Context) (overview.Status, error) {
 	if m.err != nil {
-		return ft.Status{}, m.err
+		return overview.Status{}, m.err
 	}
 	s := fdmatrix.Status(m.s)
 	s.Leader = new(m.s.Hosts[0].Name)
@@ -59,8 +60,8 @@ func (m made) Status(context.Context) (ft.Status, error) {
 }
 
 // fill adds what a leader knows: mail resyncs, and most of the others were verified.
-func (m made) fill(s *ft.Status) {
-	s.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 9, PromoteAfterS: 20}
+func (m made) fill(s *overview.Status) {
+	s.Failover = &overview.FailoverTerms{Mode: "confirm", LostAfterS: 9, PromoteAfterS: 20}
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
 		p.StartsAfterS, p.Protection = 5, &ft.PairProtection{State: ft.ProtectionProtected}
@@ -76,10 +77,10 @@ func (m made) fill(s *ft.Status) {
 	}
 	status.Publish(s, today, leader.State{}, &ft.View{Hosts: m.bare})
 	for i := range s.Guests {
-		if g := &s.Guests[i]; g.Recovery == ft.RecoveryCheck && g.Pair == "mail" {
-			g.Recovery, g.Help = ft.RecoveryNone, ft.Command{}
-		} else if g.Recovery == ft.RecoveryCheck {
-			g.Recovery = ft.RecoveryConfirm
+		if g := &s.Guests[i]; g.Recovery == overview.RecoveryCheck && g.Pair == "mail" {
+			g.Recovery, g.Help = overview.RecoveryNone, overview.Command{}
+		} else if g.Recovery == overview.RecoveryCheck {
+			g.Recovery = overview.RecoveryConfirm
 		}
 	}
 	for _, g := range summary.Find(s, "shop") { // it has a second replica
@@ -89,7 +90,7 @@ func (m made) fill(s *ft.Status) {
 		g.SwitchingTo, g.Detail = g.Replica, reasons.SwitchingOver.With(g.Replica).String()
 	}
 	for _, g := range summary.Find(s, "mail") {
-		g.Sync = &ft.GuestSync{Percent: 41, LeftS: 190}
+		g.Sync = &overview.GuestSync{Percent: 41, LeftS: 190}
 	}
 }
 
@@ -168,7 +169,7 @@ func (m made) LastStatus(ctx context.Context) (wire.LastStatus, error) {
 	return last, err
 }
 
-func (m made) rename(s *ft.Status) {
+func (m made) rename(s *overview.Status) {
 	for i := range s.Hosts {
 		h := &s.Hosts[i]
 		h.Name, h.FaultDomain = ft.HostID(m.say(string(h.Name))), ft.Domain(m.say(string(h.FaultDomain)))
@@ -380,7 +381,7 @@ func TestSearchAndFilter(t *testing.T) {
 // twice is a cluster in which web has a second replica, which is behind.
 type twice struct{ made }
 
-func (m twice) Status(ctx context.Context) (ft.Status, error) {
+func (m twice) Status(ctx context.Context) (overview.Status, error) {
 	s, err := m.made.Status(ctx)
 	g := summary.Find(&s, "web")[0]
 	g.Wanted, g.Replicas, g.Reason = 2, []ft.ReplicaStatus{{Host: g.Replica, InSync: true}, {Host: "host-6"}}, "1 of 2 replicas"
@@ -557,9 +558,9 @@ func TestAnErrorIsNoChainOfColons(t *testing.T) {
 // confirming is a cluster whose failover.mode is confirm.
 type confirming struct{ Source }
 
-func (c confirming) Status(ctx context.Context) (ft.Status, error) {
+func (c confirming) Status(ctx context.Context) (overview.Status, error) {
 	s, err := c.Source.Status(ctx)
-	s.Failover = &ft.FailoverTerms{Mode: "confirm"}
+	s.Failover = &overview.FailoverTerms{Mode: "confirm"}
 	return s, err
 }
 

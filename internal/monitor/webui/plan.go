@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -38,7 +39,7 @@ const movesShown = 50
 
 // findPlan returns the running plan. If no plan is running, it returns the newest plan that was proposed for the current
 // placement, or else the last plan that ran. It returns nil if there is none.
-func findPlan(ctx context.Context, from Source, s *ft.Status) *plan {
+func findPlan(ctx context.Context, from Source, s *overview.Status) *plan {
 	if s.Run == nil || s.Run.Outcome != ft.RunRunning {
 		if p := findProposedPlan(ctx, from, s); p != nil {
 			return p.withCorrectedDrains(s)
@@ -56,7 +57,7 @@ func findPlan(ctx context.Context, from Source, s *ft.Status) *plan {
 
 // withCorrectedDrains corrects the reasons of moves that call a host draining although it is not. The planner assumes the drain that
 // it plans for, but that drain may have been a dry run, or may have ended since.
-func (p *plan) withCorrectedDrains(s *ft.Status) *plan {
+func (p *plan) withCorrectedDrains(s *overview.Status) *plan {
 	hosts := s.HostsByName()
 	for i, m := range p.Moves {
 		draining := hosts[m.From] != nil && hosts[m.From].Draining
@@ -68,7 +69,7 @@ func (p *plan) withCorrectedDrains(s *ft.Status) *plan {
 }
 
 // findProposedPlan returns the newest stored plan that has not been applied and was made for the current placement, or nil.
-func findProposedPlan(ctx context.Context, from Source, s *ft.Status) *plan {
+func findProposedPlan(ctx context.Context, from Source, s *overview.Status) *plan {
 	list, err := from.Plans(ctx)
 	if err != nil {
 		return nil

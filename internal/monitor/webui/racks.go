@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -24,10 +25,10 @@ type domain struct {
 }
 
 type host struct {
-	*ft.HostStatus
-	Guests   []*ft.GuestStatus // Guests are those that are not deliberately stopped.
-	Stopped  int               // Stopped is the number of the other guests.
-	Replicas []*ft.GuestStatus // Replicas are the guests that have a replica on this host.
+	*overview.HostStatus
+	Guests   []*overview.GuestStatus // Guests are those that are not deliberately stopped.
+	Stopped  int                     // Stopped is the number of the other guests.
+	Replicas []*overview.GuestStatus // Replicas are the guests that have a replica on this host.
 }
 
 // hostsShown is the largest cluster size for which all hosts are shown. A larger cluster shows only the hosts of the selected
@@ -36,7 +37,7 @@ const hostsShown = 48
 
 // domains groups the hosts by fault domain, with the guests on each host. lose is the key of the domain whose loss is
 // simulated. Hosts without a label come last.
-func domains(s *ft.Status, lose string) (all []domain) {
+func domains(s *overview.Status, lose string) (all []domain) {
 	hosts := hostsWithGuests(s)
 	index := map[ft.Domain]int{}
 	for i, name := range s.KnownDomains() { // ftctl drill uses the same fault domains.
@@ -68,7 +69,7 @@ func domains(s *ft.Status, lose string) (all []domain) {
 }
 
 // hostsWithGuests returns each host by name, with its guests and replicas.
-func hostsWithGuests(s *ft.Status) map[ft.HostID]*host {
+func hostsWithGuests(s *overview.Status) map[ft.HostID]*host {
 	hosts := make(map[ft.HostID]*host, len(s.Hosts))
 	for i := range s.Hosts {
 		hosts[s.Hosts[i].Name] = &host{HostStatus: &s.Hosts[i]}
@@ -96,7 +97,7 @@ func (d *domain) add(h *host) {
 		d.Dead++
 	}
 	for _, g := range h.Guests {
-		if g.State == ft.ServiceDown {
+		if g.State == overview.ServiceDown {
 			d.Down++
 		}
 	}
@@ -107,19 +108,19 @@ type loss struct {
 	Key        string
 	Impacts    []impact
 	NoMajority bool
-	Paused     int               // Paused is the number of guests on other hosts that would be paused, because the voters would have no majority.
-	Alone      []*ft.GuestStatus // Alone are the guests on other hosts that would have no replica in sync.
-	DataLost   []*ft.GuestStatus // DataLost are the shut-off guests that would lose their last current copy.
+	Paused     int                     // Paused is the number of guests on other hosts that would be paused, because the voters would have no majority.
+	Alone      []*overview.GuestStatus // Alone are the guests on other hosts that would have no replica in sync.
+	DataLost   []*overview.GuestStatus // DataLost are the shut-off guests that would lose their last current copy.
 }
 
 type impact struct {
-	Guests []*ft.GuestStatus
+	Guests []*overview.GuestStatus
 	Text   string
 	Down   bool // Down is true if ftagent would not restart the guests.
 }
 
 // lossOf predicts the loss of the selected fault domain. It returns nil if none is selected.
-func lossOf(s *ft.Status, all []domain) *loss {
+func lossOf(s *overview.Status, all []domain) *loss {
 	i := slices.IndexFunc(all, func(d domain) bool { return d.Lost })
 	if i < 0 {
 		return nil
@@ -133,12 +134,12 @@ func lossOf(s *ft.Status, all []domain) *loss {
 	o := s.OutageOf(hosts)
 	l := &loss{Key: all[i].Key, NoMajority: o.NoMajority, Paused: o.Paused}
 	for _, f := range summary.Loss(s, hosts) {
-		l.Impacts = append(l.Impacts, impact{f.Guests, summary.FailureImpact(f.IfLost, ""), summary.AtRisk(&ft.GuestStatus{IfLost: f.IfLost})})
+		l.Impacts = append(l.Impacts, impact{f.Guests, summary.FailureImpact(f.IfLost, ""), summary.AtRisk(&overview.GuestStatus{IfLost: f.IfLost})})
 	}
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		set := summary.SetOfGuest(g)
-		keepsRunning := g.State == ft.ServiceRunning && !lost[g.Host]
+		keepsRunning := g.State == overview.ServiceRunning && !lost[g.Host]
 		if keepsRunning && set.On(hosts...) && set.InSync(hosts...) == nil {
 			l.Alone = append(l.Alone, g)
 		}

@@ -5,14 +5,14 @@ import (
 	"maps"
 	"slices"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
 
 // selectionOffers returns the actions for several selected guests, which are those whose commands accept several names. They
 // have no guests yet. Each has the label of the button for a single guest.
-func selectionOffers(s *ft.Status) []offer {
+func selectionOffers(s *overview.Status) []offer {
 	all := []offer{
 		{
 			Label: "Protect", About: "The disks of each guest are mirrored to other hosts.",
@@ -32,14 +32,14 @@ func selectionOffers(s *ft.Status) []offer {
 // forSelection returns an offer of selectionOffers for the guests with the given keys. Its command names only those guests that
 // have a button with the same label in their own view, so a request can never add other text to it. If there is none, several
 // is empty. skipped says why the other guests are left out, in sentences that each begin with a space.
-func (o offer) forSelection(s *ft.Status, selected []string) (_ offer, skipped string) {
+func (o offer) forSelection(s *overview.Status, selected []string) (_ offer, skipped string) {
 	shared := sharedNames(s)
 	unmatched := make(map[string]bool, len(selected))
 	for _, key := range selected {
 		unmatched[key] = true
 	}
 	skippedBecause := map[string][]string{}
-	var chosen []*ft.GuestStatus
+	var chosen []*overview.GuestStatus
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		key := keyOf(g, shared)
@@ -69,7 +69,7 @@ func (o offer) forSelection(s *ft.Status, selected []string) (_ offer, skipped s
 		o.Choices = commonDestinations(s, chosen)
 	}
 	// A guest that has lost its replicas gets as many as it had. A number that suits the other guests could reduce that.
-	if o.command == "protect" && slices.ContainsFunc(chosen, func(g *ft.GuestStatus) bool { return g.Kind != "" }) {
+	if o.command == "protect" && slices.ContainsFunc(chosen, func(g *overview.GuestStatus) bool { return g.Kind != "" }) {
 		o.Choices = slices.Insert(o.Choices, 0, choiceOf("as many as before, or else the default"))
 	}
 	return o, skipped
@@ -77,8 +77,8 @@ func (o offer) forSelection(s *ft.Status, selected []string) (_ offer, skipped s
 
 // commonDestinations returns the hosts to which all of the guests can be moved. The default choice is the host of each guest's
 // replica.
-func commonDestinations(s *ft.Status, guests []*ft.GuestStatus) []choice {
-	hosts := destinations(s, &ft.GuestStatus{})
+func commonDestinations(s *overview.Status, guests []*overview.GuestStatus) []choice {
+	hosts := destinations(s, &overview.GuestStatus{})
 	hosts[0].Text = "the host of each guest's replica"
 	for _, g := range guests {
 		own := destinations(s, g)

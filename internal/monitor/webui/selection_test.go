@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -30,7 +31,7 @@ func TestASelectionAddsNothingElseToACommand(t *testing.T) {
 	wantAll(t, d.clickFor("start ", "", "web"), "applies to none")
 	wantAll(t, d.clickFor("protect  --kind mirror", "", "scratch"), "is no longer available")
 	wantAll(t, d.clickFor("switch ", "--to host-1", "web", "git"), "is no longer available")
-	d.edit = func(s *ft.Status) { summary.Find(s, "web")[0].Name = "--all" }
+	d.edit = func(s *overview.Status) { summary.Find(s, "web")[0].Name = "--all" }
 	d.clickFor("stop ", "", "--all", "git")
 	d.wantRan("stop --dry-run -- git --all")
 	if strings.Contains(newTestActions(t, wire.AccessViewer).view(""), `type="checkbox"`) {
@@ -39,9 +40,9 @@ func TestASelectionAddsNothingElseToACommand(t *testing.T) {
 }
 
 // loseReplicaOfWeb leaves the mirrored guest web without a replica.
-func loseReplicaOfWeb(s *ft.Status) {
+func loseReplicaOfWeb(s *overview.Status) {
 	web := summary.Find(s, "web")[0]
-	web.Replica, web.Protection = "", ft.ProtectionLevelDegraded
+	web.Replica, web.Protection = "", overview.ProtectionLevelDegraded
 }
 
 func TestProtectingASelectionReplacesALostReplica(t *testing.T) {
@@ -53,10 +54,10 @@ func TestProtectingASelectionReplacesALostReplica(t *testing.T) {
 
 func TestAnActionThatDoesNotApplySaysWhy(t *testing.T) {
 	d := newTestActions(t, wire.AccessAdmin)
-	d.edit = func(s *ft.Status) {
+	d.edit = func(s *overview.Status) {
 		loseReplicaOfWeb(s)
-		summary.Find(s, "git")[0].State = ft.ServiceOff
-		summary.Find(s, "wiki")[0].State = ft.ServiceDown
+		summary.Find(s, "git")[0].State = overview.ServiceOff
+		summary.Find(s, "wiki")[0].State = overview.ServiceDown
 		summary.Find(s, "ldap")[0].Kind = ft.MechanismCOLO.String()
 		summary.Find(s, "shop")[0].PreferredHost = "host-9"
 	}
@@ -82,7 +83,7 @@ func TestRebootResizeAndFailback(t *testing.T) {
 	if strings.Contains(d.view("?guest=web"), "Fail back") {
 		t.Error("a guest without a preferred host can fail back")
 	}
-	d.edit = func(s *ft.Status) { summary.Find(s, "web")[0].PreferredHost = "host-3" }
+	d.edit = func(s *overview.Status) { summary.Find(s, "web")[0].PreferredHost = "host-3" }
 	d.click("?guest=web", "Fail back", "")
 	d.click("?guest=web", "Reboot", "")
 	wantAll(t, d.click("?guest=web", "Resize", "vdb +10GiB"), "vdb by 10 GiB, to 210 GiB")

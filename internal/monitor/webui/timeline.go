@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -48,7 +48,7 @@ const pointsLifetime = 30 * time.Second
 
 // timelineOf returns the restore points of the guest whose view is shown, or nil if it has none and gets none. A guest keeps its
 // restore points when its backups end.
-func (v *view) timelineOf(g *ft.GuestStatus, key string) *timeline {
+func (v *view) timelineOf(g *overview.GuestStatus, key string) *timeline {
 	if len(v.Ended) > 0 {
 		v.actions.points.lastOperation.Store(key, slices.MaxFunc(v.Ended, func(a, b operation) int { return a.Ended.Compare(b.Ended) }).ID)
 	}
@@ -61,7 +61,7 @@ func (v *view) timelineOf(g *ft.GuestStatus, key string) *timeline {
 
 // pointsOf immediately returns the cached restore points of a guest. If the cache is out of date, it starts a refresh in the
 // background.
-func (a *actions) pointsOf(g *ft.GuestStatus, key string) pointList {
+func (a *actions) pointsOf(g *overview.GuestStatus, key string) pointList {
 	if len(g.Archived) == 0 && g.NoPoints == "" { // The cluster has no archive.
 		return pointList{}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/incident"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -63,10 +64,10 @@ func TestEveryIncidentCanBeReachedAndFoundByEachOfItsGuests(t *testing.T) {
 }
 
 // lackAVoter degrades two guests in the same way.
-func lackAVoter(s *ft.Status) {
+func lackAVoter(s *overview.Status) {
 	for _, name := range []string{"web", "git"} {
 		g := summary.Find(s, name)[0]
-		g.Protection, g.Reason = ft.ProtectionLevelDegraded, "too few voters are left for "+name
+		g.Protection, g.Reason = overview.ProtectionLevelDegraded, "too few voters are left for "+name
 		g.Detail, g.Help.Line = "replace the voter", "ftctl voters replace host-6"
 	}
 }
@@ -83,7 +84,7 @@ func TestTheOverviewShowsARemedyOnceForAllItsGuests(t *testing.T) {
 
 func TestAMoveSaysThatItSetsThePreferredHost(t *testing.T) {
 	d := newTestActions(t, wire.AccessAdmin)
-	d.edit = func(s *ft.Status) { summary.Find(s, "web")[0].PreferredHost = "host-1" }
+	d.edit = func(s *overview.Status) { summary.Find(s, "web")[0].PreferredHost = "host-1" }
 	wantAll(t, d.view("?guest=web"), "“Fail back” does not apply: already on the preferred host")
 	wantAll(t, d.click("?guest=web", "Move", ""), "The destination becomes the guest&#39;s preferred host")
 	d.click("?guest=web", "Set preferred host", "--prefer host-3")
@@ -92,7 +93,7 @@ func TestAMoveSaysThatItSetsThePreferredHost(t *testing.T) {
 }
 
 // moveAllOff moves all guests and replicas from host-1 to host-2. web still prefers host-1.
-func moveAllOff(s *ft.Status) {
+func moveAllOff(s *overview.Status) {
 	summary.Find(s, "web")[0].PreferredHost = "host-1"
 	for i := range s.Guests {
 		for _, host := range []*ft.HostID{&s.Guests[i].Host, &s.Guests[i].Replica} {
@@ -105,7 +106,7 @@ func moveAllOff(s *ft.Status) {
 
 func TestAHostShowsHowFarItsDrainHasGot(t *testing.T) {
 	const view = "?host=host-1"
-	drainHost := func(s *ft.Status) { s.HostsByName()["host-1"].Draining = true }
+	drainHost := func(s *overview.Status) { s.HostsByName()["host-1"].Draining = true }
 	d := newTestActions(t, wire.AccessOperator).logging(
 		ft.Event{Kind: ft.EventOperator, Text: "drain rack=r1"},
 		ft.Event{Kind: ft.EventFailover, Switch: true, Host: "host-2", Text: "web is switched from host-1 to host-2"},
@@ -117,7 +118,7 @@ func TestAHostShowsHowFarItsDrainHasGot(t *testing.T) {
 	wantNone(t, page, "drain host-10")
 	d.serving(wire.OperationStatus{ID: "t-1", Action: "drain", State: wire.OperationRunning})
 	wantAll(t, d.view(view), "The drain is in progress")
-	d.edit = func(s *ft.Status) { drainHost(s); moveAllOff(s) }
+	d.edit = func(s *overview.Status) { drainHost(s); moveAllOff(s) }
 	page = d.view(view)
 	wantAll(t, page, "The drain is complete, and the host is empty")
 	wantNone(t, page, `data-key="Return guests"`)
@@ -144,7 +145,7 @@ func TestRestorePointsAppearAtOnceAndOutlastTheProtection(t *testing.T) {
 	points = append(points, Point{Archive: "far", Number: 2, Taken: today})
 	d.serving(wire.OperationStatus{ID: "t-1", Guest: "web", State: wire.OperationDone, Ended: today})
 	wantAll(t, refreshed("?guest=web"), "restore point 2")
-	d.edit = func(s *ft.Status) {
+	d.edit = func(s *overview.Status) {
 		for i := range s.Guests {
 			s.Guests[i].Archived, s.Guests[i].NoPoints = nil, "it is not mirrored"
 		}

@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -24,7 +25,7 @@ type view struct {
 	Last        *lastState // Last is set if no leader answers.
 	Forbidden   *ft.Fault  // Forbidden is set if the agent refuses the user.
 	Title       string
-	S           ft.Status
+	S           overview.Status
 	Leader      ft.HostID
 	sharedNames map[string]bool // sharedNames is true for each name that several guests have.
 
@@ -71,9 +72,9 @@ var functions = template.FuncMap{
 	"verdict": summary.Verdict, "incomplete": summary.Incomplete, "count": phrase.Count, "countOf": phrase.CountOf, "clock": clock, "zone": zone,
 	"prose": text.Unchained, "line": text.Line, "pausedBy": phrase.PausedBy, "contains": strings.Contains,
 	"staleByHost": summary.StaleByHost, "rebuilding": phrase.Rebuilding, "operationDetail": summary.OperationDetail,
-	"failoversWait":  func(s ft.Status) string { return summary.FailoversWait(&s) },
+	"failoversWait":  func(s overview.Status) string { return summary.FailoversWait(&s) },
 	"unlessPromoted": func() string { return summary.UnlessPromoted },
-	"command":        func(line string) ft.Command { return ft.Command{Line: line} },
+	"command":        func(line string) overview.Command { return overview.Command{Line: line} },
 }
 
 func clock(t time.Time) string { return t.Local().Format("2 Jan 15:04:05 MST") }
@@ -149,7 +150,7 @@ func (v *view) showOverview() {
 
 // title returns the HTML title. It states the most important figure, which stays visible when the browser tab is in the
 // background.
-func title(n *ft.GuestCount) string {
+func title(n *overview.GuestCount) string {
 	if n.Down > 0 {
 		return fmt.Sprintf("%d down - ftagent", n.Down)
 	}
@@ -164,13 +165,13 @@ type link struct {
 }
 
 // Link returns the link to a guest's view. The link remains valid when the guest moves to another host.
-func (v *view) Link(g *ft.GuestStatus) link {
+func (v *view) Link(g *overview.GuestStatus) link {
 	key := keyOf(g, v.sharedNames)
 	return link{Name: g.Called(), To: "./?guest=" + url.QueryEscape(key), Key: key, DisplayState: summary.DisplayStateOf(g)}
 }
 
 // sharedNames returns a map that is true for each name that several guests have.
-func sharedNames(s *ft.Status) map[string]bool {
+func sharedNames(s *overview.Status) map[string]bool {
 	shared := map[string]bool{}
 	for i := range s.Guests {
 		_, seen := shared[s.Guests[i].Name]
@@ -180,7 +181,7 @@ func sharedNames(s *ft.Status) map[string]bool {
 }
 
 // keyOf returns an unambiguous name of a guest, for use in URLs and commands. shared is the result of sharedNames.
-func keyOf(g *ft.GuestStatus, shared map[string]bool) string {
+func keyOf(g *overview.GuestStatus, shared map[string]bool) string {
 	if shared[g.Name] {
 		return cmp.Or(g.UUID, string(g.Host)+"/"+g.Name)
 	}
@@ -194,7 +195,7 @@ type links struct {
 }
 
 // Links returns links to the given guests, up to a limit.
-func (v *view) Links(all []*ft.GuestStatus, limit int) (l links) {
+func (v *view) Links(all []*overview.GuestStatus, limit int) (l links) {
 	for _, g := range all[:min(len(all), limit)] {
 		l.Shown = append(l.Shown, v.Link(g))
 	}

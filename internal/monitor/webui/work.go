@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -37,7 +38,7 @@ const (
 
 // showWork fills in the operations and the tasks of a guest, or all of them if g is nil. A task that a running operation accounts for
 // is shown only as the progress of that operation.
-func (s *site) showWork(ctx context.Context, v *view, g *ft.GuestStatus) {
+func (s *site) showWork(ctx context.Context, v *view, g *overview.GuestStatus) {
 	list, err := s.source.Operations(ctx)
 	if err != nil {
 		v.NoOperations = err.Error()
@@ -98,7 +99,7 @@ func (v *view) findWork() (all []task) {
 }
 
 func (v *view) restoreTask(r ft.RestoreProgress) task {
-	g := &ft.GuestStatus{Name: r.Guest, UUID: r.UUID, Host: r.Host} // The guest may not exist in the cluster yet.
+	g := &overview.GuestStatus{Name: r.Guest, UUID: r.UUID, Host: r.Host} // The guest may not exist in the cluster yet.
 	t := task{Subject: v.Link(g), Text: "is being restored; " + phrase.RestoreStage(r), Percent: -1, guest: keyOf(g, v.sharedNames)}
 	t.Stopped = isStopped(r)
 	t.Offers = v.actions.permitted(restoreOffers(r))
@@ -114,7 +115,7 @@ func (v *view) restoreTask(r ft.RestoreProgress) task {
 func isStopped(r ft.RestoreProgress) bool { return r.Halted || r.Stage == ft.RestoreReady }
 
 // tasksOf returns the work in progress on a guest. p may be nil.
-func tasksOf(g *ft.GuestStatus, p *ft.PairStatus) (all []task) {
+func tasksOf(g *overview.GuestStatus, p *overview.PairStatus) (all []task) {
 	if g.SwitchingTo != "" {
 		all = append(all, task{Text: "is moving to " + string(g.SwitchingTo), Percent: -1})
 	}

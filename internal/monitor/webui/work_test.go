@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -123,7 +124,7 @@ func TestAFailedRollbackCanBeCancelled(t *testing.T) {
 				d.serving(wire.OperationStatus{ID: "t-1", Guest: "web", State: wire.OperationRunning})
 			}
 			c.restore.Guest, c.restore.UUID = "web", "uuid-0"
-			d.edit = func(s *ft.Status) { s.Restores = []ft.RestoreProgress{c.restore} }
+			d.edit = func(s *overview.Status) { s.Restores = []ft.RestoreProgress{c.restore} }
 			page := d.view("?guest=web")
 			wantAll(t, page, `id="work"`, c.restore.Error)
 			if !c.want {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/apply"
@@ -38,7 +39,7 @@ func goalOf(t *testing.T, l *operationtest.Leader, content string) *apply.File {
 func TestApplyingAFile(t *testing.T) {
 	operationtest.Disturb(t, operationtest.Case{
 		Setup: func() (*operationtest.Leader, operation.Goal) {
-			web := &operationtest.Guest{Name: "web", Host: "host-a", State: ft.ServiceRunning}
+			web := &operationtest.Guest{Name: "web", Host: "host-a", State: overview.ServiceRunning}
 			l := operationtest.NewLeader(operationtest.Protected("old", "host-a", "host-b"), web, operationtest.Protected("db", "host-a", "host-b"))
 			operationtest.WithProtections(l)
 			return l, goalOf(t, l, content)
@@ -63,8 +64,8 @@ func TestApplyingAFile(t *testing.T) {
 }
 
 func TestAForgottenVoterIsSkippedAsAPreferredHost(t *testing.T) {
-	status := ft.Status{
-		Hosts:    []ft.HostStatus{{Host: ft.Host{Name: "host-a"}}, {Host: ft.Host{Name: "host-b"}}},
+	status := overview.Status{
+		Hosts:    []overview.HostStatus{{Host: ft.Host{Name: "host-a"}}, {Host: ft.Host{Name: "host-b"}}},
 		Controls: &ft.Controls{Forgotten: []ft.Control{{Target: "host-a"}}},
 	}
 	web := wire.ConfiguredGuest{Name: "web", UUID: "1", Pair: "web", Kind: ft.MechanismMirror, Replicas: 1, Hosts: ft.GuestHosts{Preferred: "host-b"}}

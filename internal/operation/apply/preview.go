@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -199,7 +200,7 @@ func (w *work) checkProtection(ctx context.Context, step desired.GuestStep) ([]s
 
 func (w *work) noteSideEffects(ctx context.Context, s *operation.State, pairs replicas.Pairs, guestNotes map[string][]string) {
 	log := operation.Log(func(remark wire.Remark) { w.goal.Preview.Notes = append(w.goal.Preview.Notes, remark) })
-	var removed []ft.PairStatus
+	var removed []overview.PairStatus
 	for _, step := range w.Unprotected {
 		removed = append(removed, *pairOf(pairs, step))
 	}

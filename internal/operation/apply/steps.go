@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/client"
 	"ftagent/internal/operation/desired"
@@ -221,9 +221,9 @@ func (w *work) failIfTaken(s *operation.State, line int, guest operation.Guest) 
 }
 
 // pairOf returns the status of the pair of a step's guest, or nil if the guest is not protected. It has only a name if no host reports it.
-func pairOf(pairs replicas.Pairs, step desired.GuestStep) *ft.PairStatus {
+func pairOf(pairs replicas.Pairs, step desired.GuestStep) *overview.PairStatus {
 	if !step.Current.IsProtected() {
 		return nil
 	}
-	return cmp.Or(pairs.Of(operation.Guest{Pair: step.Current.Pair}), &ft.PairStatus{Name: step.Current.Pair})
+	return cmp.Or(pairs.Of(operation.Guest{Pair: step.Current.Pair}), &overview.PairStatus{Name: step.Current.Pair})
 }

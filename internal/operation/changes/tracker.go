@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -117,7 +118,7 @@ func (t Tracker) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized
 }
 
 // Discard implements operation.Cluster.
-func (t Tracker) Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, error) {
+func (t Tracker) Discard(ctx context.Context, r wire.DiscardRequest) (overview.StaleCopy, error) {
 	answer, err := t.Cluster.Discard(ctx, r)
 	return answer, t.CountChange(ctx, true, err)
 }

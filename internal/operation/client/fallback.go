@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -14,7 +15,7 @@ import (
 type Fallback struct {
 	Client
 	// Status reads the cluster's status, and Plan is the goal's plan.
-	Status func(context.Context) (ft.Status, error)
+	Status func(context.Context) (overview.Status, error)
 	Plan   operation.Planner
 }
 

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -19,7 +20,7 @@ import (
 type Discard struct {
 	operation.Scope
 	operation.Outcome[Discarded]
-	Copies []ft.StaleCopy `json:"copies"` // the copies as they were shown, one for each guest of the scope
+	Copies []overview.StaleCopy `json:"copies"` // the copies as they were shown, one for each guest of the scope
 	// OnlySafe deletes only the copies that are still safe to delete, and continues if one is refused.
 	OnlySafe bool `json:"only_safe,omitempty"`
 
@@ -28,12 +29,12 @@ type Discard struct {
 
 // Discarded is the result of a Discard.
 type Discarded struct {
-	Deleted []ft.StaleCopy `json:"deleted"`
-	Kept    []ft.StaleCopy `json:"kept"` // the copies that were refused, each with the reason
+	Deleted []overview.StaleCopy `json:"deleted"`
+	Kept    []overview.StaleCopy `json:"kept"` // the copies that were refused, each with the reason
 }
 
 // DiscardOf returns the goal of deleting some copies.
-func DiscardOf(copies ...ft.StaleCopy) *Discard {
+func DiscardOf(copies ...overview.StaleCopy) *Discard {
 	goal := &Discard{Copies: copies}
 	for _, c := range copies {
 		goal.Guests = append(goal.Guests, guestOf(c))
@@ -41,7 +42,9 @@ func DiscardOf(copies ...ft.StaleCopy) *Discard {
 	return goal
 }
 
-func guestOf(c ft.StaleCopy) operation.Guest { return operation.Guest{UUID: c.UUID, Name: c.Name} }
+func guestOf(c overview.StaleCopy) operation.Guest {
+	return operation.Guest{UUID: c.UUID, Name: c.Name}
+}
 
 func (g *Discard) String() string {
 	if len(g.Copies) == 1 {
@@ -63,7 +66,7 @@ func (g *Discard) NamedCopy() (operation.Guest, ft.HostID) {
 }
 
 // DescribeDeletion says what the deletion of a copy deletes.
-func DescribeDeletion(c ft.StaleCopy) string {
+func DescribeDeletion(c overview.StaleCopy) string {
 	if c.ForeignFile != "" {
 		return fmt.Sprintf("the old copy of %s on %s (but not the file %s)", c.Name, c.Host, c.ForeignFile)
 	}
@@ -101,11 +104,11 @@ func (g *Discard) Plan(ctx context.Context, l Leader, s *operation.State) (e ope
 	return e, nil
 }
 
-func (g *Discard) remaining() []ft.StaleCopy {
+func (g *Discard) remaining() []overview.StaleCopy {
 	return g.Copies[len(g.Result.Deleted)+len(g.Result.Kept):]
 }
 
-func (g *Discard) step(l Leader, c ft.StaleCopy) operation.Step {
+func (g *Discard) step(l Leader, c overview.StaleCopy) operation.Step {
 	what := fmt.Sprintf("the stale copy of %s on %s", c.Name, c.Host)
 	harm := "delete " + what
 	if c.Unique {
@@ -140,7 +143,7 @@ func (g *Discard) step(l Leader, c ft.StaleCopy) operation.Step {
 }
 
 // send deletes a copy, unless it is worth more than when it was shown. It returns the images that the host has kept.
-func (g *Discard) send(ctx context.Context, l Leader, s *operation.State, shown ft.StaleCopy) (keptImages []string, _ error) {
+func (g *Discard) send(ctx context.Context, l Leader, s *operation.State, shown overview.StaleCopy) (keptImages []string, _ error) {
 	if now := FindCopy(&s.Status, shown.UUID, shown.Host); now != nil {
 		isNoLongerSafe := shown.Safe && !now.Safe
 		if isNoLongerSafe || now.Unique && !shown.Unique {
@@ -152,7 +155,7 @@ func (g *Discard) send(ctx context.Context, l Leader, s *operation.State, shown 
 }
 
 // isGone reports whether an earlier request of the operation has deleted a copy. Only a host that reports can show that.
-func (g *Discard) isGone(s *operation.State, c ft.StaleCopy) bool {
+func (g *Discard) isGone(s *operation.State, c overview.StaleCopy) bool {
 	if !s.IsResumed && !g.isSent {
 		return false
 	}
@@ -162,7 +165,7 @@ func (g *Discard) isGone(s *operation.State, c ft.StaleCopy) bool {
 
 // FindCopy returns the stale copy on a host that has the given name or UUID, or nil. There is at most one, because libvirt requires both
 // to be unique on a host.
-func FindCopy(s *ft.Status, name string, host ft.HostID) *ft.StaleCopy {
+func FindCopy(s *overview.Status, name string, host ft.HostID) *overview.StaleCopy {
 	for i := range s.StaleCopies {
 		if c := &s.StaleCopies[i]; c.Host == host && (c.Name == name || c.UUID == name) {
 			return c
@@ -172,7 +175,7 @@ func FindCopy(s *ft.Status, name string, host ft.HostID) *ft.StaleCopy {
 }
 
 // addResult adds a line about one copy to the result for its guest, which may have several.
-func addResult(r *operation.Run, c ft.StaleCopy, line string, failed bool) {
+func addResult(r *operation.Run, c overview.StaleCopy, line string, failed bool) {
 	if earlier := r.Result(guestOf(c)); earlier != nil {
 		if strings.Contains(earlier.Text, line) { // An earlier leader has recorded it.
 			return
@@ -191,7 +194,7 @@ func (g *Discard) finish(_ context.Context, r *operation.Run) error {
 		r.RecordIfNone(guestOf(c), phrase.StaleCopy(c)+" was not deleted")
 	}
 	if g.Result.Deleted == nil {
-		g.Result.Deleted = []ft.StaleCopy{}
+		g.Result.Deleted = []overview.StaleCopy{}
 	}
 	if failed := len(g.Result.Kept); failed > 0 {
 		return exit.New(exit.Failed, phrase.CountOf(failed, "stale copy", "stale copies")+" could not be deleted", "")

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/disk"
@@ -22,29 +23,29 @@ import (
 type discarder struct {
 	operation.Cluster
 	l      *operationtest.Leader
-	copies []ft.StaleCopy
+	copies []overview.StaleCopy
 }
 
 func newDiscarder(guests ...string) (*discarder, *disk.Discard) {
 	d := &discarder{l: operationtest.NewLeader()}
 	for _, name := range guests {
-		d.copies = append(d.copies, ft.StaleCopy{Name: name, UUID: name, Host: "host-c", Safe: true})
+		d.copies = append(d.copies, overview.StaleCopy{Name: name, UUID: name, Host: "host-c", Safe: true})
 	}
 	d.l.Cluster = d
-	d.l.Describe = func(s *ft.Status) { s.StaleCopies = slices.Clone(d.copies) }
+	d.l.Describe = func(s *overview.Status) { s.StaleCopies = slices.Clone(d.copies) }
 	d.l.Report()
 	goal := disk.DiscardOf(slices.Clone(d.copies)...)
 	goal.OnlySafe = len(guests) > 1
 	return d, goal
 }
 
-func (d *discarder) Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, error) {
-	isMeant := func(c ft.StaleCopy) bool { return c.UUID == r.UUID }
+func (d *discarder) Discard(ctx context.Context, r wire.DiscardRequest) (overview.StaleCopy, error) {
+	isMeant := func(c overview.StaleCopy) bool { return c.UUID == r.UUID }
 	if s, _ := d.l.Status(ctx); !slices.ContainsFunc(s.StaleCopies, isMeant) {
-		return ft.StaleCopy{}, &ft.Fault{Code: ft.FaultInput, Text: "there is no such copy"}
+		return overview.StaleCopy{}, &ft.Fault{Code: ft.FaultInput, Text: "there is no such copy"}
 	}
 	if api.IsDryRun(ctx) {
-		return ft.StaleCopy{}, nil
+		return overview.StaleCopy{}, nil
 	}
 	d.l.Lock()
 	if slices.ContainsFunc(d.copies, isMeant) {
@@ -52,7 +53,7 @@ func (d *discarder) Discard(ctx context.Context, r wire.DiscardRequest) (ft.Stal
 		d.l.Begin("the copy of %s is deleted", r.UUID)
 	}
 	d.l.Unlock()
-	return ft.StaleCopy{}, clock.Sleep(ctx, time.Second)
+	return overview.StaleCopy{}, clock.Sleep(ctx, time.Second)
 }
 
 func TestADisturbedDiscardSaysWhatWasDeleted(t *testing.T) {

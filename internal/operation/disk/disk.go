@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -12,5 +13,5 @@ import (
 type Leader interface {
 	Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error)
 	Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification, error)
-	Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, error)
+	Discard(ctx context.Context, r wire.DiscardRequest) (overview.StaleCopy, error)
 }

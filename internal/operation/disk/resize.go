@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -122,7 +123,7 @@ func mayPass(err error) bool { return operation.IsBusy(err) || ft.HasCode(err, f
 
 // runningGuest returns the single guest that name refers to. It returns an error if the guest is shut off or down, because a
 // resize needs its QEMU.
-func runningGuest(s ft.Status, name string) (g ft.GuestStatus, err error) {
+func runningGuest(s overview.Status, name string) (g overview.GuestStatus, err error) {
 	p, err := operation.Lookup(s, name)
 	switch found := summary.Find(&s, name); {
 	case err != nil:
@@ -136,11 +137,11 @@ func runningGuest(s ft.Status, name string) (g ft.GuestStatus, err error) {
 	}
 	name = g.Name
 	switch {
-	case g.State == ft.ServiceOff && p != nil && p.Mechanism.Has(ft.DiskReplica):
+	case g.State == overview.ServiceOff && p != nil && p.Mechanism.Has(ft.DiskReplica):
 		err = &ft.Fault{Code: ft.FaultRefused, Text: name + " is shut off, and its disks and their replicas can be resized only while it is running", Hint: "ftctl start " + text.Shell(name)}
-	case g.State == ft.ServiceOff:
+	case g.State == overview.ServiceOff:
 		err = &ft.Fault{Code: ft.FaultRefused, Text: name + " is shut off", Hint: fmt.Sprintf("start it, or use virsh vol-resize on %s", g.Host)}
-	case g.State == ft.ServiceDown:
+	case g.State == overview.ServiceDown:
 		err = &ft.Fault{Code: ft.FaultUnavailable, Text: name + " is down", Hint: "ftctl status " + text.Shell(name)}
 	}
 	return g, operation.PreferRollback(s, g.Pair, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -122,7 +123,7 @@ func (g *Verify) adopt(s *operation.State) {
 }
 
 // verificationsOf returns the verifications that the status shows for a pair, the current one first. p may be nil.
-func verificationsOf(p *ft.PairStatus) []*ft.Verification {
+func verificationsOf(p *overview.PairStatus) []*ft.Verification {
 	if p == nil || p.Protection == nil {
 		return nil
 	}
@@ -136,7 +137,7 @@ func verificationsOf(p *ft.PairStatus) []*ft.Verification {
 }
 
 // follow updates a running verification from the status of its pair, and shows its progress in steps of at least 10%.
-func (v *Verified) follow(log operation.Log, p *ft.PairStatus) {
+func (v *Verified) follow(log operation.Log, p *overview.PairStatus) {
 	shown := verificationsOf(p)
 	switch i := slices.IndexFunc(shown, func(other *ft.Verification) bool { return other.Began.Equal(v.Verification.Began) }); {
 	case i >= 0:
@@ -153,7 +154,7 @@ func (v *Verified) follow(log operation.Log, p *ft.PairStatus) {
 
 // beginOnFreeHosts begins each pending verification whose hosts are free, as far as the status shows. The leader refuses one whose hosts
 // are verifying a guest that the operation does not claim.
-func (g *Verify) beginOnFreeHosts(ctx context.Context, l Leader, r *operation.Run, pairs map[string]*ft.PairStatus) {
+func (g *Verify) beginOnFreeHosts(ctx context.Context, l Leader, r *operation.Run, pairs map[string]*overview.PairStatus) {
 	verifying := map[ft.HostID]string{} // verifying has the pair that each busy host is verifying.
 	markBusy := func(pair string) {
 		for _, h := range hostsOf(pairs[pair]) {
@@ -220,12 +221,12 @@ func (g *Verify) stopRunning(ctx context.Context, l Leader, r *operation.Run) er
 }
 
 // IsBeingVerified reports whether a verification of a guest is running.
-func IsBeingVerified(p ft.PairStatus) bool {
+func IsBeingVerified(p overview.PairStatus) bool {
 	return p.Protection != nil && p.Protection.Verifying.Running()
 }
 
 // hostsOf returns the hosts of all instances of a pair. p may be nil.
-func hostsOf(p *ft.PairStatus) []ft.HostID {
+func hostsOf(p *overview.PairStatus) []ft.HostID {
 	if p == nil {
 		return nil
 	}

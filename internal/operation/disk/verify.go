@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -115,7 +116,7 @@ func (g *Verify) list(s *operation.State) error {
 
 // ReplicasToVerify returns the hosts of a guest's replicas. For a guest with a single replica it returns one empty name, so that
 // the leader chooses it and the result omits it.
-func ReplicasToVerify(p ft.PairStatus) []ft.HostID {
+func ReplicasToVerify(p overview.PairStatus) []ft.HostID {
 	if len(p.Secondaries) < 2 {
 		return []ft.HostID{""}
 	}

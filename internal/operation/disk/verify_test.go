@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/disk"
@@ -37,7 +38,7 @@ func newVerifier() (*verifier, *disk.Verify) {
 	return v, &disk.Verify{Scope: operation.Scope{Guests: []operation.Guest{db.Ref(), web.Ref()}}, Several: true}
 }
 
-func (v *verifier) describe(s *ft.Status) {
+func (v *verifier) describe(s *overview.Status) {
 	for _, p := range s.Pairs {
 		for _, shown := range v.all[p.Name] {
 			p.Protection.Verifying = nil

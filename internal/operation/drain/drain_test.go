@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/drain"
@@ -98,7 +99,7 @@ func TestACancelledDrainLeavesAHostClosedThatWasClosedBefore(t *testing.T) {
 
 func TestADryRunFailsForAGuestThatWouldStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, goal, r := drainOfB(t, true, &operationtest.Guest{Name: "old", Host: "host-b", State: ft.ServiceRunning})
+		d, goal, r := drainOfB(t, true, &operationtest.Guest{Name: "old", Host: "host-b", State: overview.ServiceRunning})
 		r.IsDryRun, r.IsUnwatched = true, true
 		if _, err := r.Plan(t.Context(), goals.Planner(goal, d)); err == nil || !strings.Contains(err.Error(), "1 guest would remain (old on host-b)") {
 			t.Errorf("the dry run returns %v", err)

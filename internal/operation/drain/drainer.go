@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/move"
@@ -122,7 +123,7 @@ func EarlierMoves(l Leader, hosts []ft.HostID) operation.Step {
 	}}
 }
 
-func awaitSwitchover(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus) error {
+func awaitSwitchover(ctx context.Context, l Leader, r *operation.Run, p overview.PairStatus) error {
 	view, err := l.FailoverStatus(ctx, p.Name)
 	if err != nil || view.Record.Failover == nil {
 		return nil //nolint:nilerr // A guest that has never moved may have no record.

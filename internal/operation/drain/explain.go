@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/plans"
@@ -19,7 +20,7 @@ import (
 // running plan first, and then runs the planner locally to see what could be moved. The result maps the name of the pair or
 // member to the reason, and omits those whose reason cannot be determined. c is nil if the status was read from a file.
 // snapshot must return the same cluster that s describes.
-func WhyStaying(ctx context.Context, c plans.Leader, s *ft.Status, snapshot func(context.Context) (ft.Snapshot, error)) map[string]string {
+func WhyStaying(ctx context.Context, c plans.Leader, s *overview.Status, snapshot func(context.Context) (ft.Snapshot, error)) map[string]string {
 	members := UnpairedMembers(s.Groups)
 	stays := map[string]string{}
 	draining := map[ft.HostID]bool{}
@@ -28,7 +29,7 @@ func WhyStaying(ctx context.Context, c plans.Leader, s *ft.Status, snapshot func
 	}
 	var remaining []string
 	for _, p := range slices.Concat(s.Pairs, members) {
-		if !slices.ContainsFunc(p.Secondaries, func(h ft.InstanceStatus) bool { return draining[h.Host] }) {
+		if !slices.ContainsFunc(p.Secondaries, func(h overview.InstanceStatus) bool { return draining[h.Host] }) {
 			continue
 		}
 		if set := summary.SetOf(&p); set.Wanted > 1 && s.Controls != nil && set.On(s.Controls.Maintenance.Batch()...) {
@@ -77,7 +78,7 @@ func WhyStaying(ctx context.Context, c plans.Leader, s *ft.Status, snapshot func
 
 // explainMoves adds a reason to stays for each secondary that the running plan has yet to move. It returns the errors of the
 // failed moves by pair, and the run, which is the running or the most recent one. Both results are nil if the run is unknown.
-func explainMoves(ctx context.Context, c plans.Leader, s *ft.Status, stays map[string]string) (failed map[string]string, run *ft.Run) {
+func explainMoves(ctx context.Context, c plans.Leader, s *overview.Status, stays map[string]string) (failed map[string]string, run *ft.Run) {
 	if s.Run == nil || c == nil {
 		return nil, nil
 	}
@@ -99,12 +100,12 @@ func explainMoves(ctx context.Context, c plans.Leader, s *ft.Status, stays map[s
 
 // UnpairedMembers returns the running group members that are in no pair, under the names that plans use for them. Only a plan
 // moves such members. Each is returned as the secondary of a PairStatus, so that callers can treat both alike.
-func UnpairedMembers(groups []ft.GroupStatus) (out []ft.PairStatus) {
+func UnpairedMembers(groups []overview.GroupStatus) (out []overview.PairStatus) {
 	for i := range groups {
 		g := &groups[i]
 		for j := range g.Members {
 			if m := &g.Members[j]; m.Runs && m.Pair == "" {
-				status := ft.PairStatus{Name: g.Key(j), Secondaries: []ft.InstanceStatus{m.InstanceStatus}}
+				status := overview.PairStatus{Name: g.Key(j), Secondaries: []overview.InstanceStatus{m.InstanceStatus}}
 				if m.Pinned {
 					status.Reason = "it is pinned"
 				}
@@ -125,7 +126,7 @@ func Details(name string) string {
 
 // whyWaiting explains why a secondary that could be moved has not started to move. run is the most recent plan, or nil if that
 // is unknown.
-func whyWaiting(s *ft.Status, run *ft.Run) string {
+func whyWaiting(s *overview.Status, run *ft.Run) string {
 	switch {
 	case s.Controls == nil:
 		return "another host has capacity for it"

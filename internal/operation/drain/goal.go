@@ -17,6 +17,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -51,7 +52,7 @@ type Hosts struct {
 // operation.Again.
 func (g *Hosts) ClaimGuests(ctx context.Context, l Leader, s *operation.State) error {
 	migrations, err := Migrations(ctx, l, s, g.Hosts)
-	isMoved := func(guest *ft.GuestStatus) bool {
+	isMoved := func(guest *overview.GuestStatus) bool {
 		isMigrated := func(m ft.Move) bool { return m.Domain == guest.Name && m.From == guest.Host }
 		return isProtectedOn(guest, g.Hosts) || slices.ContainsFunc(migrations.Moves, isMigrated)
 	}
@@ -125,15 +126,15 @@ func (g *Hosts) newDrainer(s *operation.State) *Drainer {
 	return d
 }
 
-func areClosed(s ft.Status, hosts []ft.HostID) bool {
-	return !slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return slices.Contains(hosts, h.Name) && !h.Draining })
+func areClosed(s overview.Status, hosts []ft.HostID) bool {
+	return !slices.ContainsFunc(s.Hosts, func(h overview.HostStatus) bool { return slices.Contains(hosts, h.Name) && !h.Draining })
 }
 
 // isReached reports whether the hosts are closed, and nothing is there that is to leave. A guest that cannot be moved counts too, because
 // the drain must fail for it, also when it is repeated.
-func (g *Hosts) isReached(s *ft.Status) bool {
-	hasReplicasThere := slices.ContainsFunc(s.Pairs, func(p ft.PairStatus) bool { return summary.SetOf(&p).On(g.Hosts...) })
-	isThere := func(guest ft.GuestStatus) bool {
+func (g *Hosts) isReached(s *overview.Status) bool {
+	hasReplicasThere := slices.ContainsFunc(s.Pairs, func(p overview.PairStatus) bool { return summary.SetOf(&p).On(g.Hosts...) })
+	isThere := func(guest overview.GuestStatus) bool {
 		return slices.Contains(g.Hosts, guest.Host) && !runsElsewhere(s, &guest)
 	}
 	hasGuestsThere := g.Primaries && slices.ContainsFunc(s.Guests, isThere)
@@ -143,7 +144,7 @@ func (g *Hosts) isReached(s *ft.Status) bool {
 // check refuses a drain that cannot begin, or that would no longer do what was shown.
 func (g *Hosts) check(ctx context.Context, l Leader, s *operation.State) error {
 	claimed := g.Claims().Guests
-	for _, guest := range summary.Where(&s.Status, func(guest *ft.GuestStatus) bool { return g.Primaries && isProtectedOn(guest, g.Hosts) }) {
+	for _, guest := range summary.Where(&s.Status, func(guest *overview.GuestStatus) bool { return g.Primaries && isProtectedOn(guest, g.Hosts) }) {
 		if !slices.Contains(claimed, cmp.Or(guest.UUID, guest.Pair)) {
 			return operation.ChangedSince("%s is now on %s too", guest.Name, guest.Host)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/forecast"
@@ -18,12 +19,12 @@ import (
 
 // leavers are the protected guests on the drained hosts that have a replica. Each has its best destination as its first secondary.
 type leavers struct {
-	running []ft.PairStatus // running can be switched over now.
-	blocked []ft.PairStatus // blocked are running too, but need another replica first.
-	off     []ft.PairStatus
+	running []overview.PairStatus // running can be switched over now.
+	blocked []overview.PairStatus // blocked are running too, but need another replica first.
+	off     []overview.PairStatus
 }
 
-func (d *Drainer) leavers(s ft.Status) (all leavers) {
+func (d *Drainer) leavers(s overview.Status) (all leavers) {
 	for _, p := range s.Pairs {
 		isOff := operation.IsOn(p.Off, d.Hosts) && !d.IsMaintenance
 		runsThere := p.Mechanism.IsMirroredOrCOLO() && operation.IsOn(p.Primary, d.Hosts)
@@ -44,7 +45,7 @@ func (d *Drainer) leavers(s ft.Status) (all leavers) {
 
 // needsOtherReplica reports whether a guest cannot be switched over to its first secondary, because that is on a drained host or
 // on a host that is not allowed.
-func (d *Drainer) needsOtherReplica(p ft.PairStatus) bool {
+func (d *Drainer) needsOtherReplica(p overview.PairStatus) bool {
 	return operation.IsOn(p.FirstSecondary(), d.Hosts) || p.Disallows(operation.FirstReplica(p))
 }
 
@@ -59,7 +60,7 @@ func (d *Drainer) checkSnapshots(ctx context.Context, l Leader, s *operation.Sta
 	return d.Mover.CheckSnapshots(ctx, l, slices.Concat(all.running, all.blocked, all.off)...)
 }
 
-func firstReplicas(pairs []ft.PairStatus) map[string]ft.HostID {
+func firstReplicas(pairs []overview.PairStatus) map[string]ft.HostID {
 	hosts := map[string]ft.HostID{}
 	for _, p := range pairs {
 		hosts[p.Name] = operation.FirstReplica(p)
@@ -118,13 +119,13 @@ func (d *Drainer) aimOff(_ context.Context, _ Leader, r *operation.Run) error {
 }
 
 // moveOf returns the move of a guest to a destination, or else to its first secondary.
-func moveOf(s ft.Status, p ft.PairStatus, to forecast.Destination) *move.Move {
+func moveOf(s overview.Status, p overview.PairStatus, to forecast.Destination) *move.Move {
 	route := planner.Route{Pair: p.Name, Guest: p.Called(), From: p.MovablePrimary().Host, To: cmp.Or(to.To, operation.FirstReplica(p)), Leaves: to.Replaces}
 	return &move.Move{Guest: operation.Guest{UUID: operation.GuestOf(s, p.Name).UUID, Name: p.Called(), Pair: p.Name}, Route: route}
 }
 
 // followMoves changes the destination of a move if the leader has meanwhile moved the guest or its replica. Any other host will do for a drain.
-func (d *Drainer) followMoves(s ft.Status) {
+func (d *Drainer) followMoves(s overview.Status) {
 	pairs := s.PairsByName()
 	for _, m := range d.Mover.Moves {
 		switch p := pairs[m.Pair]; {

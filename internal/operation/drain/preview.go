@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -130,7 +131,7 @@ func (d *Drainer) Announce(ctx context.Context, l Leader, s *operation.State, lo
 			routes = append(routes, d.announceRunning(ctx, l, log, p, model.Destinations[p.Name]))
 		}
 	}
-	all.off = slices.DeleteFunc(all.off, func(p ft.PairStatus) bool { return !d.announceOff(ctx, l, log, p) })
+	all.off = slices.DeleteFunc(all.off, func(p overview.PairStatus) bool { return !d.announceOff(ctx, l, log, p) })
 	for _, p := range all.off {
 		routes = append(routes, planner.Route{Pair: p.Name})
 	}
@@ -145,7 +146,7 @@ func (d *Drainer) Announce(ctx context.Context, l Leader, s *operation.State, lo
 }
 
 // announceRunning says where a running guest moves. The route that it returns has no destination if a plan has yet to choose one.
-func (d *Drainer) announceRunning(ctx context.Context, l Leader, log operation.Log, p ft.PairStatus, to forecast.Destination) planner.Route {
+func (d *Drainer) announceRunning(ctx context.Context, l Leader, log operation.Log, p overview.PairStatus, to forecast.Destination) planner.Route {
 	route := planner.Route{Pair: p.Name}
 	if !d.needsOtherReplica(p) {
 		route.To = cmp.Or(to.To, operation.FirstReplica(p))
@@ -167,7 +168,7 @@ func (d *Drainer) announceRunning(ctx context.Context, l Leader, log operation.L
 }
 
 // announceOff says where a shut-off guest moves, and reports whether it can.
-func (d *Drainer) announceOff(ctx context.Context, l Leader, log operation.Log, p ft.PairStatus) (isMovable bool) {
+func (d *Drainer) announceOff(ctx context.Context, l Leader, log operation.Log, p overview.PairStatus) (isMovable bool) {
 	if err := move.AnnounceOff(ctx, l, log, p, !d.needsOtherReplica(p)); err != nil {
 		log.Say("%s cannot be moved: %v", p.Called(), err)
 		return false

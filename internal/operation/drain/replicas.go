@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/plans"
@@ -119,7 +120,7 @@ func watch(ctx context.Context, l Leader, r *operation.Run, plan string) error {
 	return err
 }
 
-func migratedGuest(s ft.Status, m ft.Move) operation.Guest {
+func migratedGuest(s overview.Status, m ft.Move) operation.Guest {
 	for i := range s.Guests {
 		if g := &s.Guests[i]; g.Name == m.Domain && (g.Host == m.From || g.Host == m.To) {
 			return operation.Guest{UUID: g.UUID, Name: g.Name, Pair: g.Pair}

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -109,9 +110,9 @@ func (d *Drainer) checkEmpty(ctx context.Context, r *operation.Run) (err error) 
 	return err
 }
 
-func (d *Drainer) whyNotEmpty(s *ft.Status) error {
+func (d *Drainer) whyNotEmpty(s *overview.Status) error {
 	stopped := summary.StoppedOn(s, d.Hosts)
-	stopped.Unprotected = slices.DeleteFunc(stopped.Unprotected, func(g *ft.GuestStatus) bool { return runsElsewhere(s, g) })
+	stopped.Unprotected = slices.DeleteFunc(stopped.Unprotected, func(g *overview.GuestStatus) bool { return runsElsewhere(s, g) })
 	if !d.Primaries {
 		stopped.Protected, stopped.Unprotected = nil, nil
 	}
@@ -132,12 +133,12 @@ func (d *Drainer) whyNotEmpty(s *ft.Status) error {
 
 // guestsStaying returns the names of the guests that are still on the hosts, except those that are shut off. The status may not
 // show a recent migration yet, so running guests without replicas are taken from the plan's result instead.
-func (d *Drainer) guestsStaying(s *ft.Status) []string {
-	names := summary.Names(summary.Where(s, func(g *ft.GuestStatus) bool {
-		if g.State == ft.ServiceOff || !slices.Contains(d.Hosts, g.Host) {
+func (d *Drainer) guestsStaying(s *overview.Status) []string {
+	names := summary.Names(summary.Where(s, func(g *overview.GuestStatus) bool {
+		if g.State == overview.ServiceOff || !slices.Contains(d.Hosts, g.Host) {
 			return false
 		}
-		return isProtectedOn(g, d.Hosts) || g.State == ft.ServiceDown
+		return isProtectedOn(g, d.Hosts) || g.State == overview.ServiceDown
 	}))
 	names = append(names, guestsOf(d.Unmoved)...)
 	slices.Sort(names)
@@ -152,15 +153,17 @@ func guestsOf(problems []ft.Problem) (names []string) {
 }
 
 // isProtectedOn reports whether a mirrored or COLO guest is on one of the hosts.
-func isProtectedOn(g *ft.GuestStatus, hosts []ft.HostID) bool {
+func isProtectedOn(g *overview.GuestStatus, hosts []ft.HostID) bool {
 	return g.Pair != "" && g.Kind != ft.MechanismReplicated.String() && slices.Contains(hosts, g.Host)
 }
 
 // runsElsewhere reports whether a guest is only a stopped second definition of one that is running. A live migration can leave such a
 // definition behind.
-func runsElsewhere(s *ft.Status, g *ft.GuestStatus) bool {
-	isRunning := func(other *ft.GuestStatus) bool { return other.UUID == g.UUID && other.State == ft.ServiceRunning }
-	return g.State == ft.ServiceOff && g.UUID != "" && len(summary.Where(s, isRunning)) > 0
+func runsElsewhere(s *overview.Status, g *overview.GuestStatus) bool {
+	isRunning := func(other *overview.GuestStatus) bool {
+		return other.UUID == g.UUID && other.State == overview.ServiceRunning
+	}
+	return g.State == overview.ServiceOff && g.UUID != "" && len(summary.Where(s, isRunning)) > 0
 }
 
 // StoppedThere returns up to two clauses for a message: one that names the stopped guests on some hosts, and one for the

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -39,7 +39,7 @@ func (x *executor) watchClaims() {
 	x.stopWatching = x.service.leader.WatchGuests(x.task.Claims, x.execution.changed)
 }
 
-func (x *executor) Read(ctx context.Context) (ft.Status, error) {
+func (x *executor) Read(ctx context.Context) (overview.Status, error) {
 	if x.readsAll {
 		return x.service.Cluster.Status(ctx)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 )
 
@@ -22,7 +23,7 @@ type copyNamer interface {
 }
 
 // checkNames returns an error if a guest or a stale copy whose name the operator has typed has been renamed.
-func (s *Service) checkNames(ctx context.Context, status ft.Status, goal operation.Goal) error {
+func (s *Service) checkNames(ctx context.Context, status overview.Status, goal operation.Goal) error {
 	asking, cancel := context.WithTimeout(ctx, nameQueryTimeout)
 	defer cancel()
 	if namer, namesCopies := goal.(copyNamer); namesCopies {
@@ -50,7 +51,7 @@ func (s *Service) checkNames(ctx context.Context, status ft.Status, goal operati
 
 // checkNameOn returns an error if a host has another name for a guest. It does not ask a host that is dead, suspected or reports a
 // problem, because the guest's failover would wait for the answer.
-func (s *Service) checkNameOn(ctx context.Context, status ft.Status, host ft.HostID, named operation.Guest) error {
+func (s *Service) checkNameOn(ctx context.Context, status overview.Status, host ft.HostID, named operation.Guest) error {
 	h := status.HostsByName()[host]
 	canAnswer := h != nil && operation.WhyUnhealthy(h) == ""
 	if named.UUID == "" || !canAnswer {

@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -27,7 +28,7 @@ type Leader interface {
 	StoreTasks(ctx context.Context, tasks ...ledger.Task) error
 	// StatusOf returns the status with at least the claimed guests, the guests that have a copy on a claimed host, and the guests that
 	// have the same names as these. The caller must not modify it.
-	StatusOf(ctx context.Context, claims ledger.Claims) (ft.Status, error)
+	StatusOf(ctx context.Context, claims ledger.Claims) (overview.Status, error)
 	// WatchGuests signals a channel, without blocking, whenever one of those guests or the running plan may have changed.
 	WatchGuests(claims ledger.Claims, changed chan struct{}) (stop func())
 	// IsProtected reports whether the ledger says that the guest with this UUID is to be protected.

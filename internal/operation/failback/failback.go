@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -47,7 +48,7 @@ func Draft(ctx context.Context, l Leader, request wire.FailbackRequest) (wire.Fa
 }
 
 // Of returns the goal of making the moves of a draft.
-func Of(s ft.Status, draft wire.FailbackPlan) *Guests {
+func Of(s overview.Status, draft wire.FailbackPlan) *Guests {
 	return &Guests{Scope: move.ScopeOfRoutes(s, routesOf(draft.Moves)), Shown: draft}
 }
 
@@ -117,7 +118,7 @@ func (g *Guests) check(ctx context.Context, l Leader, s *operation.State) error 
 	if err != nil && !operation.IsWaitedFor(err) {
 		return err
 	}
-	var pairs []ft.PairStatus
+	var pairs []overview.PairStatus
 	for _, m := range now.Moves {
 		if !slices.ContainsFunc(g.Shown.Moves, func(shown wire.FailbackMove) bool { return shown.Pair == m.Pair && shown.To == m.To }) {
 			return operation.ChangedSince("%s now prefers %s", m.Guest, m.To)
@@ -131,7 +132,7 @@ func (g *Guests) check(ctx context.Context, l Leader, s *operation.State) error 
 }
 
 // announce says what the failbacks do to snapshots, to stale copies that may hold data of their own, to the reserve and to addresses.
-func (g *Guests) announce(ctx context.Context, l Leader, s ft.Status, log operation.Log) notes.Unreachable {
+func (g *Guests) announce(ctx context.Context, l Leader, s overview.Status, log operation.Log) notes.Unreachable {
 	for _, m := range g.Shown.Moves {
 		p := operation.PairOf(s, m.Pair)
 		if p == nil {

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 )
 
@@ -17,7 +18,7 @@ import (
 
 // HealthyHosts returns the healthy hosts among named, or among all hosts if named is nil. skipped describes what is wrong with
 // each of the others. It returns an error if an explicitly named host is unhealthy, or if every host is.
-func HealthyHosts(s *ft.Status, named []ft.HostID) (hosts []ft.HostID, skipped []string, err error) {
+func HealthyHosts(s *overview.Status, named []ft.HostID) (hosts []ft.HostID, skipped []string, err error) {
 	for i := range s.Hosts {
 		h := &s.Hosts[i]
 		switch why := operation.WhyUnhealthy(h); {
@@ -45,7 +46,7 @@ func HealthyHosts(s *ft.Status, named []ft.HostID) (hosts []ft.HostID, skipped [
 //
 // If level is LevelHost and atOnce is above 1, the fault domains of the cluster's policy are used, because none of them
 // contains both instances of a compliant pair.
-func Batches(s *ft.Status, hosts []ft.HostID, level ft.Level, atOnce int) (out [][]ft.HostID) {
+func Batches(s *overview.Status, hosts []ft.HostID, level ft.Level, atOnce int) (out [][]ft.HostID) {
 	if level == ft.LevelHost && atOnce > 1 {
 		level = s.Level
 	}
@@ -90,7 +91,7 @@ func Batches(s *ft.Status, hosts []ft.HostID, level ft.Level, atOnce int) (out [
 
 // leavesEnoughVoters reports whether the voters allow newest, the host that was added last, to stay in the batch. That is the
 // case if newest is not a voter, or if the batch has fewer than half of the voters.
-func leavesEnoughVoters(s *ft.Status, batch []ft.HostID, newest ft.HostID) bool {
+func leavesEnoughVoters(s *overview.Status, batch []ft.HostID, newest ft.HostID) bool {
 	if s.Failover == nil || !slices.Contains(s.Failover.Voters, newest) {
 		return true
 	}
@@ -98,13 +99,13 @@ func leavesEnoughVoters(s *ft.Status, batch []ft.HostID, newest ft.HostID) bool 
 }
 
 // votersOutside returns the voters that are not among the hosts. The status must have its Failover.
-func votersOutside(s *ft.Status, hosts []ft.HostID) []ft.HostID {
+func votersOutside(s *overview.Status, hosts []ft.HostID) []ft.HostID {
 	return slices.DeleteFunc(slices.Clone(s.Failover.Voters), func(v ft.HostID) bool { return slices.Contains(hosts, v) })
 }
 
 // leavesEnoughMembers reports whether enough members of each group keep running while the hosts are down.
-func leavesEnoughMembers(groups []ft.GroupStatus, hosts []ft.HostID) bool {
-	return !slices.ContainsFunc(groups, func(g ft.GroupStatus) bool {
+func leavesEnoughMembers(groups []overview.GroupStatus, hosts []ft.HostID) bool {
+	return !slices.ContainsFunc(groups, func(g overview.GroupStatus) bool {
 		there, _, elsewhere := membersOn(&g, hosts)
 		return there > 0 && elsewhere < g.Keep
 	})

@@ -6,14 +6,15 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 func TestBatches(t *testing.T) {
 	leader := ft.HostID("host-b")
-	s := ft.Status{Leader: &leader, Failover: &ft.FailoverTerms{Voters: []ft.HostID{"host-a", "host-b", "host-c"}}}
+	s := overview.Status{Leader: &leader, Failover: &overview.FailoverTerms{Voters: []ft.HostID{"host-a", "host-b", "host-c"}}}
 	var all []ft.HostID
 	for h, rack := range map[ft.HostID]string{"host-a": "r1", "host-b": "r1", "host-c": "r2", "host-d": "r2", "host-e": "r10", "host-f": "r10"} {
-		s.Hosts = append(s.Hosts, ft.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: rack}}})
+		s.Hosts = append(s.Hosts, overview.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: rack}}})
 		all = append(all, h)
 	}
 	for _, tt := range []struct {
@@ -33,12 +34,12 @@ func TestBatches(t *testing.T) {
 
 // No batch contains more members of a group than the group can spare.
 func TestBatchesSpareGroups(t *testing.T) {
-	s := ft.Status{Groups: []ft.GroupStatus{{Name: "db", Keep: 2}}}
+	s := overview.Status{Groups: []overview.GroupStatus{{Name: "db", Keep: 2}}}
 	var all []ft.HostID
 	for i, h := range []ft.HostID{"host-a", "host-b", "host-c", "host-d"} {
-		s.Hosts, all = append(s.Hosts, ft.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: "r1"}}}), append(all, h)
+		s.Hosts, all = append(s.Hosts, overview.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: "r1"}}}), append(all, h)
 		if i < 3 {
-			s.Groups[0].Members = append(s.Groups[0].Members, ft.GroupMemberStatus{InstanceStatus: ft.InstanceStatus{Instance: ft.Instance{Host: h}}, Runs: true})
+			s.Groups[0].Members = append(s.Groups[0].Members, overview.GroupMemberStatus{InstanceStatus: overview.InstanceStatus{Instance: ft.Instance{Host: h}}, Runs: true})
 		}
 	}
 	if got, want := fmt.Sprint(Batches(&s, all, ft.LevelRack, 0)), "[[host-a] [host-b] [host-c host-d]]"; got != want {
@@ -48,11 +49,11 @@ func TestBatchesSpareGroups(t *testing.T) {
 
 // Hosts that are maintained at the same time are in one fault domain of the policy, so that no pair loses both instances.
 func TestBatchesOfHosts(t *testing.T) {
-	s := ft.Status{Level: ft.LevelRack}
+	s := overview.Status{Level: ft.LevelRack}
 	var all []ft.HostID
 	for i, rack := range []string{"r1", "r1", "r1", "r2"} {
 		h := ft.HostID(fmt.Sprintf("host-%d", i+1))
-		s.Hosts, all = append(s.Hosts, ft.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: rack}}}), append(all, h)
+		s.Hosts, all = append(s.Hosts, overview.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: rack}}}), append(all, h)
 	}
 	for atOnce, want := range map[int]string{0: "[[host-1] [host-2] [host-3] [host-4]]", 1: "[[host-1] [host-2] [host-3] [host-4]]", 2: "[[host-1 host-2] [host-3] [host-4]]"} {
 		if got := fmt.Sprint(Batches(&s, all, ft.LevelHost, atOnce)); got != want {
@@ -90,12 +91,12 @@ func TestBetween(t *testing.T) {
 }
 
 func TestABatchLeavesAGuestTwoOfItsHosts(t *testing.T) {
-	s, hosts := ft.Status{}, []ft.HostID{"a", "b", "c"}
+	s, hosts := overview.Status{}, []ft.HostID{"a", "b", "c"}
 	for _, h := range hosts {
-		s.Hosts = append(s.Hosts, ft.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: "r1"}}})
+		s.Hosts = append(s.Hosts, overview.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: "r1"}}})
 	}
-	s.Pairs = []ft.PairStatus{{
-		Name: "web", Primary: &ft.InstanceStatus{Instance: ft.Instance{Host: "a"}},
+	s.Pairs = []overview.PairStatus{{
+		Name: "web", Primary: &overview.InstanceStatus{Instance: ft.Instance{Host: "a"}},
 		Protection: &ft.PairProtection{Wanted: 2, Replicas: []ft.ReplicaStatus{{Host: "d", InSync: true}, {Host: "c", InSync: true}}},
 	}}
 	if got, want := fmt.Sprint(Batches(&s, hosts, ft.LevelRack, 0)), "[[a b] [c]]"; got != want {

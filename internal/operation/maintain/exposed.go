@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -18,7 +19,7 @@ import (
 
 // pairsWithReplicaOn returns the pair names of the mirrored and COLO guests that have a secondary on one of the hosts. It does
 // not require the state "protected", because a guest that has just been switched over may not have reached that state yet.
-func pairsWithReplicaOn(s *ft.Status, hosts []ft.HostID) (names []string) {
+func pairsWithReplicaOn(s *overview.Status, hosts []ft.HostID) (names []string) {
 	for i := range s.Pairs {
 		if p := &s.Pairs[i]; summary.SetOf(p).On(hosts...) && p.Protection != nil && p.Protection.Unready == "" {
 			names = append(names, p.Name)
@@ -30,7 +31,7 @@ func pairsWithReplicaOn(s *ft.Status, hosts []ft.HostID) (names []string) {
 // isRestored reports whether a guest has regained the protection that it lost while the batch was down. A guest with several
 // replicas may have been short of one before, so it is enough that all its existing replicas are in sync and one of them is in
 // the batch.
-func isRestored(p *ft.PairStatus, batch []ft.HostID) bool {
+func isRestored(p *overview.PairStatus, batch []ft.HostID) bool {
 	if set := summary.SetOf(p); set.Wanted > 1 {
 		return !set.Short() || len(set.InSync()) == len(set.All) && set.On(batch...)
 	}
@@ -43,7 +44,7 @@ func isRestored(p *ft.PairStatus, batch []ft.HostID) bool {
 func (t *turn) protectAgain(ctx context.Context) error {
 	r := t.Run
 	t.protectingSince = cmp.Or(t.protectingSince, time.Now())
-	var missing *ft.PairStatus
+	var missing *overview.PairStatus
 	isReady, err := t.await(ctx, t.waitTimeout()-time.Since(t.protectingSince), func() bool {
 		byName := r.Status.PairsByName()
 		r.Saved.Exposed = slices.DeleteFunc(r.Saved.Exposed, func(name string) bool {

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -60,7 +61,7 @@ func (o *obstacles) addBatch(ctx context.Context, l Leader, s *operation.State, 
 }
 
 // addPairs adds the protected guests that cannot be switched over to other hosts.
-func (o *obstacles) addPairs(pairs []ft.PairStatus, hosts []ft.HostID) {
+func (o *obstacles) addPairs(pairs []overview.PairStatus, hosts []ft.HostID) {
 	for i := range pairs {
 		switch p := &pairs[i]; {
 		// The primary is elsewhere, or belongs to a replicated pair, which drain.Migrations covers.
@@ -101,7 +102,7 @@ var lastingRefusals = []string{
 }
 
 // checkTemporary returns an error if the leader would refuse the temporary replicas of some pairs, or if no host could take one of them.
-func checkTemporary(ctx context.Context, l Leader, s ft.Status, pairs []string) error {
+func checkTemporary(ctx context.Context, l Leader, s overview.Status, pairs []string) error {
 	if len(pairs) == 0 {
 		return nil
 	}
@@ -122,7 +123,7 @@ func checkTemporary(ctx context.Context, l Leader, s ft.Status, pairs []string) 
 }
 
 // checkThirdHost asks the hosts that a guest does not use yet, until one could take a replica. A host that does not answer could.
-func checkThirdHost(ctx context.Context, l Leader, hosts []ft.HostStatus, p *ft.PairStatus) error {
+func checkThirdHost(ctx context.Context, l Leader, hosts []overview.HostStatus, p *overview.PairStatus) error {
 	why := "no third host is open to it"
 	for i := range hosts {
 		h := &hosts[i]

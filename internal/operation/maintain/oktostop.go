@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -35,7 +36,7 @@ func (v *MayStop) addEffect(format string, args ...any) {
 
 // JudgeStop reports whether all of the hosts can be stopped now, at the same time, without interrupting any guest. run is the
 // running plan, or nil. If restart is set, guests that cannot be moved may go down with their hosts.
-func JudgeStop(s *ft.Status, hosts []ft.HostID, run *ft.Run, restart bool) MayStop {
+func JudgeStop(s *overview.Status, hosts []ft.HostID, run *ft.Run, restart bool) MayStop {
 	s, unreachable := assumeSuspectsDead(s, hosts)
 	v := MayStop{Version: 1, Hosts: hosts}
 	unpaired, unreportedHosts := unpairedOn(s, hosts)
@@ -98,7 +99,7 @@ func JudgeStop(s *ft.Status, hosts []ft.HostID, run *ft.Run, restart bool) MaySt
 
 // noteStopped lists the stopped guests on the hosts under Meanwhile. A reboot does not harm them, so they do not prevent
 // stopping the hosts.
-func (v *MayStop) noteStopped(s *ft.Status) {
+func (v *MayStop) noteStopped(s *overview.Status) {
 	stopped := summary.StoppedOn(s, v.Hosts)
 	v.Meanwhile = append(v.Meanwhile, drain.StoppedThere(stopped)...)
 	if starting := stopped.Starting(); len(starting) > 0 {
@@ -108,7 +109,7 @@ func (v *MayStop) noteStopped(s *ft.Status) {
 
 // assumeSuspectsDead returns a copy of the status in which every suspect host, except the given hosts, counts as dead. A host is
 // suspect, for example, while it reboots. It also returns the names of the hosts that it has changed.
-func assumeSuspectsDead(s *ft.Status, hosts []ft.HostID) (assumed *ft.Status, unreachable []ft.HostID) {
+func assumeSuspectsDead(s *overview.Status, hosts []ft.HostID) (assumed *overview.Status, unreachable []ft.HostID) {
 	copied := *s
 	copied.Hosts = slices.Clone(s.Hosts)
 	copied.Groups = slices.Clone(s.Groups)
@@ -130,7 +131,7 @@ func assumeSuspectsDead(s *ft.Status, hosts []ft.HostID) (assumed *ft.Status, un
 }
 
 // unpairedOn counts the guests on the hosts that are in no pair. unsure lists the hosts that do not report this number.
-func unpairedOn(s *ft.Status, hosts []ft.HostID) (n int, unsure []ft.HostID) {
+func unpairedOn(s *overview.Status, hosts []ft.HostID) (n int, unsure []ft.HostID) {
 	for i := range s.Hosts {
 		switch h := &s.Hosts[i]; {
 		case !slices.Contains(hosts, h.Name) || h.State == ft.StateDead:
@@ -145,7 +146,7 @@ func unpairedOn(s *ft.Status, hosts []ft.HostID) (n int, unsure []ft.HostID) {
 
 // judgeGroups records how stopping the hosts affects each group. It returns how many of the members on these hosts are in no
 // pair.
-func (v *MayStop) judgeGroups(groups []ft.GroupStatus) (unpaired int) {
+func (v *MayStop) judgeGroups(groups []overview.GroupStatus) (unpaired int) {
 	for i := range groups {
 		g := &groups[i]
 		there, single, elsewhere := membersOn(g, v.Hosts)
@@ -163,7 +164,7 @@ func (v *MayStop) judgeGroups(groups []ft.GroupStatus) (unpaired int) {
 
 // membersOn counts the running members of a group: those on the hosts, the subset of them that is in no pair, and those on
 // other hosts.
-func membersOn(g *ft.GroupStatus, hosts []ft.HostID) (there, unpaired, elsewhere int) {
+func membersOn(g *overview.GroupStatus, hosts []ft.HostID) (there, unpaired, elsewhere int) {
 	for _, m := range g.Members {
 		switch {
 		case !m.Runs:
@@ -191,16 +192,16 @@ type pairsAtStake struct {
 
 // pairsOn classifies the pairs that stopping the hosts would affect. A pair is listed as movable only if restart is set;
 // otherwise it is listed as serving.
-func pairsOn(s *ft.Status, hosts []ft.HostID, restart bool) (out pairsAtStake) {
+func pairsOn(s *overview.Status, hosts []ft.HostID, restart bool) (out pairsAtStake) {
 	dead := map[ft.HostID]bool{}
 	for i := range s.Hosts {
 		dead[s.Hosts[i].Name] = s.Hosts[i].State == ft.StateDead
 	}
-	isOnLiveHost := func(h *ft.InstanceStatus) bool { return h != nil && !dead[h.Host] }
+	isOnLiveHost := func(h *overview.InstanceStatus) bool { return h != nil && !dead[h.Host] }
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
 		set := summary.SetOf(p)
-		hasReplicaThere := slices.ContainsFunc(p.Secondaries, func(h ft.InstanceStatus) bool { return operation.IsOn(&h, hosts) && isOnLiveHost(&h) })
+		hasReplicaThere := slices.ContainsFunc(p.Secondaries, func(h overview.InstanceStatus) bool { return operation.IsOn(&h, hosts) && isOnLiveHost(&h) })
 		isInSyncElsewhere := slices.ContainsFunc(set.InSync(hosts...), func(h ft.HostID) bool { return !dead[h] })
 		runsThere := operation.IsOn(p.Primary, hosts) && isOnLiveHost(p.Primary)
 		canSwitch := p.Mechanism.IsMirroredOrCOLO() && len(p.Secondaries) > 0
@@ -210,7 +211,7 @@ func pairsOn(s *ft.Status, hosts []ft.HostID, restart bool) (out pairsAtStake) {
 		case runsThere:
 			out.serving = append(out.serving, p.Called())
 		// A guest that is shut off writes nothing, and its own host still has its disks.
-		case p.Stopped == ft.ServiceOff && !dead[operation.GuestOf(*s, p.Name).Host]:
+		case p.Stopped == overview.ServiceOff && !dead[operation.GuestOf(*s, p.Name).Host]:
 		case hasReplicaThere && !isOnLiveHost(p.Primary):
 			out.lastInstance = append(out.lastInstance, p.Called())
 		case !hasReplicaThere && !set.On(hosts...): // The pair does not use the hosts.
@@ -239,7 +240,7 @@ func migrationsOn(run *ft.Run, hosts []ft.HostID) (n int) {
 }
 
 // VotersLost returns a message if the cluster could not elect a leader without the hosts, and an empty string otherwise.
-func VotersLost(s *ft.Status, hosts []ft.HostID) string {
+func VotersLost(s *overview.Status, hosts []ft.HostID) string {
 	if o := s.OutageOf(hosts); o.NoMajority && SoleRemainingVoter(s, hosts) == "" {
 		return fmt.Sprintf("%d of %d voters would be stopped, and too few others are up for a majority, so no failover would be possible", o.VotersLost, len(s.Failover.Voters))
 	}
@@ -249,19 +250,19 @@ func VotersLost(s *ft.Status, hosts []ft.HostID) string {
 // SoleRemainingVoter returns the remaining voter if the cluster has two voters, exactly one of them is among the hosts, and the other
 // is alive. After an orderly shutdown, the remaining voter forms the majority alone. In all other cases it returns an empty
 // string.
-func SoleRemainingVoter(s *ft.Status, hosts []ft.HostID) ft.HostID {
+func SoleRemainingVoter(s *overview.Status, hosts []ft.HostID) ft.HostID {
 	if s.Failover == nil || len(s.Failover.Voters) != 2 {
 		return ""
 	}
 	remaining := votersOutside(s, hosts)
-	if len(remaining) != 1 || !slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == remaining[0] && h.State == ft.StateAlive }) {
+	if len(remaining) != 1 || !slices.ContainsFunc(s.Hosts, func(h overview.HostStatus) bool { return h.Name == remaining[0] && h.State == ft.StateAlive }) {
 		return ""
 	}
 	return remaining[0]
 }
 
 // RunInProgress returns the current run if the status shows moves in progress, and nil otherwise.
-func RunInProgress(ctx context.Context, l plans.Leader, s *ft.Status) (*ft.Run, error) {
+func RunInProgress(ctx context.Context, l plans.Leader, s *overview.Status) (*ft.Run, error) {
 	if s.Run == nil || s.Run.Running == 0 {
 		return nil, nil
 	}

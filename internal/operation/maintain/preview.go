@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/forecast"
@@ -34,7 +35,7 @@ type Preview struct {
 // without permission. The error may be one of operation.Again.
 func PreviewOf(ctx context.Context, l Leader, s *operation.State, snapshot ft.Snapshot, round *ft.Maintenance, leaveSnapshots bool) (p Preview, _ error) {
 	hosts := slices.Concat(round.Batches...)
-	running := slices.DeleteFunc(slices.Clone(s.Status.Pairs), func(p ft.PairStatus) bool { return !operation.IsOn(p.Primary, hosts) || len(p.Secondaries) == 0 })
+	running := slices.DeleteFunc(slices.Clone(s.Status.Pairs), func(p overview.PairStatus) bool { return !operation.IsOn(p.Primary, hosts) || len(p.Secondaries) == 0 })
 	if err := (&move.Mover{LeaveSnapshots: leaveSnapshots}).CheckSnapshots(ctx, l, running...); err != nil {
 		return p, err
 	}
@@ -64,7 +65,7 @@ func PreviewOf(ctx context.Context, l Leader, s *operation.State, snapshot ft.Sn
 
 // leavesNoVoterToSpare reports whether the cluster would lose its majority if one more voter failed while the hosts of the
 // batch are down. It returns false for clusters with fewer than three voters.
-func leavesNoVoterToSpare(s *ft.Status, batch []ft.HostID) bool {
+func leavesNoVoterToSpare(s *overview.Status, batch []ft.HostID) bool {
 	if s.Failover == nil || len(s.Failover.Voters) < 3 {
 		return false
 	}
@@ -73,7 +74,7 @@ func leavesNoVoterToSpare(s *ft.Status, batch []ft.HostID) bool {
 }
 
 // simulate plays the phases of each batch with the hosts' current free capacity.
-func (p *Preview) simulate(s ft.Snapshot, status *ft.Status, round *ft.Maintenance) error {
+func (p *Preview) simulate(s ft.Snapshot, status *overview.Status, round *ft.Maintenance) error {
 	f := &forecast.Simulation{Snapshot: s}
 	pinSets(f, round.Temporary)
 	singles := slices.DeleteFunc(SingleReplicaPairs(status, slices.Concat(round.Batches...)), func(pair string) bool { return slices.Contains(round.Temporary, pair) })
@@ -117,7 +118,7 @@ func pinSets(f *forecast.Simulation, temporary []string) {
 }
 
 // simulateFailbacks returns the guests that prefer one of the hosts, as far as they have a route.
-func simulateFailbacks(f *forecast.Simulation, status *ft.Status, hosts []ft.HostID) {
+func simulateFailbacks(f *forecast.Simulation, status *overview.Status, hosts []ft.HostID) {
 	for i := range status.Guests {
 		g := &status.Guests[i]
 		if !slices.Contains(hosts, g.PreferredHost) {

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -38,7 +39,7 @@ var (
 )
 
 // RoundIn returns the current or the last round, or nil.
-func RoundIn(s ft.Status) *ft.Maintenance {
+func RoundIn(s overview.Status) *ft.Maintenance {
 	if s.Controls == nil {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -151,9 +152,9 @@ func (g *Round) stopping(l Leader, round *ft.Maintenance) operation.Step {
 
 // scopeOfBatch returns the guests that run on the hosts of a round's current batch, have a replica there, or return there. It also
 // has all hosts that are still to be maintained, because the round would end an operator's drain of such a host when it reopens it.
-func scopeOfBatch(s ft.Status, round *ft.Maintenance) operation.Scope {
+func scopeOfBatch(s overview.Status, round *ft.Maintenance) operation.Scope {
 	batch, pairs := round.Batch(), s.PairsByName()
-	isUnaffected := func(g ft.GuestStatus) bool {
+	isUnaffected := func(g overview.GuestStatus) bool {
 		isThere := slices.Contains(batch, g.Host) || usesHosts(pairs[g.Pair], batch)
 		returns := !round.NoFailback && slices.Contains(batch, g.PreferredHost)
 		return !isThere && !returns

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/maintain"
@@ -49,7 +50,7 @@ func TestARoundEndsAsItsRecordSays(t *testing.T) {
 func TestARoundShowsTheNotesAboutItsGuests(t *testing.T) {
 	var lines []string
 	r := &operation.Run{Log: operation.Discard}
-	r.Status.Guests = []ft.GuestStatus{{Name: "web"}}
+	r.Status.Guests = []overview.GuestStatus{{Name: "web"}}
 	restore := maintain.Quieten(r, maintain.Timed(operation.Lines(func(line string) { lines = append(lines, line) }), time.UTC))
 	r.Say("2 moves done, 0 failed")
 	r.Note("web", "waiting for a backup to finish")
@@ -87,7 +88,9 @@ type cancelledTask struct {
 	cluster *operationtest.Drains
 }
 
-func (c cancelledTask) Read(ctx context.Context) (ft.Status, error) { return c.cluster.Status(ctx) }
+func (c cancelledTask) Read(ctx context.Context) (overview.Status, error) {
+	return c.cluster.Status(ctx)
+}
 
 func (cancelledTask) Task() ledger.Task {
 	return ledger.Task{Cancel: &ledger.TaskCancel{StopsWork: true}}

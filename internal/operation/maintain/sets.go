@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -18,7 +19,7 @@ import (
 
 // setsOn returns the running guests that are configured for several replicas, and that run or have a replica on one of the
 // hosts.
-func setsOn(s *ft.Status, hosts []ft.HostID) (all []*ft.PairStatus) {
+func setsOn(s *overview.Status, hosts []ft.HostID) (all []*overview.PairStatus) {
 	for i := range s.Pairs {
 		if p := &s.Pairs[i]; summary.HasReplicaCount(p) && p.Protection.Wanted > 1 && usesHosts(p, hosts) {
 			all = append(all, p)
@@ -28,7 +29,7 @@ func setsOn(s *ft.Status, hosts []ft.HostID) (all []*ft.PairStatus) {
 }
 
 // usesHosts reports whether a guest is running, and the guest or one of its replicas is on one of the hosts. p may be nil.
-func usesHosts(p *ft.PairStatus, hosts []ft.HostID) bool {
+func usesHosts(p *overview.PairStatus, hosts []ft.HostID) bool {
 	if p == nil || p.Primary == nil {
 		return false
 	}
@@ -37,7 +38,7 @@ func usesHosts(p *ft.PairStatus, hosts []ft.HostID) bool {
 
 // unprotectedWithout returns the names of the guests with several replicas that would be unprotected without the hosts, because
 // fewer than two other hosts have their current data.
-func unprotectedWithout(s *ft.Status, hosts []ft.HostID) (names []string) {
+func unprotectedWithout(s *overview.Status, hosts []ft.HostID) (names []string) {
 	for _, p := range setsOn(s, hosts) {
 		// InSync lists the replicas that are in sync, except those on the given hosts.
 		if inSyncElsewhere := len(summary.SetOf(p).InSync(hosts...)); inSyncElsewhere == 0 || inSyncElsewhere == 1 && operation.IsOn(p.Primary, hosts) {
@@ -60,7 +61,7 @@ func (t *turn) split(ctx context.Context) error {
 
 // awaitDispensable waits until every guest with several replicas would stay protected without the batch.
 func (t *turn) awaitDispensable(ctx context.Context) error {
-	err := t.awaitReplicas(ctx, func(s *ft.Status) []string { return unprotectedWithout(s, t.batch) })
+	err := t.awaitReplicas(ctx, func(s *overview.Status) []string { return unprotectedWithout(s, t.batch) })
 	t.sets = setsOn(new(t.Run.Status), t.batch)
 	return err
 }
@@ -69,7 +70,7 @@ func (t *turn) awaitDispensable(ctx context.Context) error {
 // status shows this with a delay, so a guest also counts as not ready, for a while, until the status shows the switchover's result.
 func (t *turn) awaitCaughtUp(ctx context.Context) error {
 	began := time.Now()
-	return t.awaitReplicas(ctx, func(s *ft.Status) []string {
+	return t.awaitReplicas(ctx, func(s *overview.Status) []string {
 		names, byName := unprotectedWithout(s, t.batch), s.PairsByName()
 		for _, before := range t.sets {
 			p := byName[before.Name]
@@ -85,8 +86,8 @@ func (t *turn) awaitCaughtUp(ctx context.Context) error {
 }
 
 // awaitReplicas waits until notReady, which names the guests with too few replicas in sync outside the batch, returns no names.
-func (t *turn) awaitReplicas(ctx context.Context, notReady func(*ft.Status) []string) error {
-	return t.awaitNoProblem(ctx, "after %v: %s", 0, func(s *ft.Status) string {
+func (t *turn) awaitReplicas(ctx context.Context, notReady func(*overview.Status) []string) error {
+	return t.awaitNoProblem(ctx, "after %v: %s", 0, func(s *overview.Status) string {
 		if names := notReady(s); len(names) > 0 {
 			return fmt.Sprintf("too few replicas of %s are in sync on other hosts", phrase.SomeOf(names))
 		}

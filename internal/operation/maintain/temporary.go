@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -22,7 +23,7 @@ import (
 
 // SingleReplicaPairs returns the pair names of the running guests that have a single disk replica, and that run or have their replica on
 // one of the hosts.
-func SingleReplicaPairs(s *ft.Status, hosts []ft.HostID) (pairs []string) {
+func SingleReplicaPairs(s *overview.Status, hosts []ft.HostID) (pairs []string) {
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
 		hasDiskReplica := p.Mechanism.Has(ft.DiskReplica) && !operation.SharesDisks(*p) && len(p.Secondaries) > 0
@@ -35,7 +36,7 @@ func SingleReplicaPairs(s *ft.Status, hosts []ft.HostID) (pairs []string) {
 
 // addTemporary creates the temporary replicas that a batch needs, and waits for them.
 func (t *turn) addTemporary(ctx context.Context) error {
-	specs, names := t.temporarySpecs(2, func(p *ft.PairStatus, set summary.Set) bool {
+	specs, names := t.temporarySpecs(2, func(p *overview.PairStatus, set summary.Set) bool {
 		return usesHosts(p, t.batch) && set.Wanted <= 2 && len(set.InSync()) < 2
 	})
 	if len(specs) == 0 {
@@ -69,7 +70,7 @@ func (c *Record) dropTemporary(ctx context.Context) (err error) {
 	if !c.State.Over() {
 		toCome = slices.Concat(c.State.Batches[c.State.Done+1:]...)
 	}
-	specs, names := c.temporarySpecs(1, func(p *ft.PairStatus, set summary.Set) bool { return set.Wanted == 2 && !usesHosts(p, toCome) })
+	specs, names := c.temporarySpecs(1, func(p *overview.PairStatus, set summary.Set) bool { return set.Wanted == 2 && !usesHosts(p, toCome) })
 	if len(specs) == 0 {
 		return nil
 	}
@@ -91,7 +92,7 @@ func (c *Record) dropTemporary(ctx context.Context) (err error) {
 
 // temporarySpecs returns a request for count replicas for each guest in the round's Temporary list for which selected returns
 // true. It also returns the display names of these guests.
-func (c *Record) temporarySpecs(count int, selected func(*ft.PairStatus, summary.Set) bool) (specs []ft.ReplicaSpec, names []string) {
+func (c *Record) temporarySpecs(count int, selected func(*overview.PairStatus, summary.Set) bool) (specs []ft.ReplicaSpec, names []string) {
 	byName := c.Run.Status.PairsByName()
 	for _, name := range c.State.Temporary {
 		if p := byName[name]; p != nil && selected(p, summary.SetOf(p)) {
@@ -105,7 +106,7 @@ func (c *Record) temporarySpecs(count int, selected func(*ft.PairStatus, summary
 // replicaToKeep returns the host of the replica that a guest should keep after an abort, or an empty string to let the leader
 // choose. It avoids the hosts of the aborted batch, because one of them may be about to reboot, or may be down without having
 // been detected yet.
-func (c *Record) replicaToKeep(p *ft.PairStatus) ft.HostID {
+func (c *Record) replicaToKeep(p *overview.PairStatus) ft.HostID {
 	if c.State.Phase != ft.MaintenanceAborted || p.Primary == nil {
 		return ""
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -26,9 +27,9 @@ type turn struct {
 	// isBusy is true during a drain or a failback, which a pause does not interrupt. A COLO pair could otherwise stay without a secondary.
 	isBusy bool
 
-	began   time.Time        // began is when the current drain, or the wait for the hosts, began.
-	sets    []*ft.PairStatus // sets has the guests with several replicas that used the batch before it was drained.
-	staying []string         // staying has the reasons why guests or replicas have stayed on the hosts.
+	began   time.Time              // began is when the current drain, or the wait for the hosts, began.
+	sets    []*overview.PairStatus // sets has the guests with several replicas that used the batch before it was drained.
+	staying []string               // staying has the reasons why guests or replicas have stayed on the hosts.
 	// requested has the pairs for which protectAgain has asked for a replica since protectingSince.
 	requested       []string
 	protectingSince time.Time
@@ -157,7 +158,7 @@ func (t *turn) awaitChange(ctx context.Context) error {
 
 // awaitNoProblem waits until problem has returned an empty string without interruption for some time. If there is still a problem after
 // the round's time limit, it returns an error, whose format takes that limit and the problem.
-func (t *turn) awaitNoProblem(ctx context.Context, format string, duration time.Duration, problem func(*ft.Status) string) error {
+func (t *turn) awaitNoProblem(ctx context.Context, format string, duration time.Duration, problem func(*overview.Status) string) error {
 	began, shown := time.Now(), ""
 	why, lastProblemAt := "", began
 	_, err := t.await(ctx, operation.NoLimit, func() bool {
@@ -183,7 +184,7 @@ func (t *turn) awaitNoProblem(ctx context.Context, format string, duration time.
 // earlier host may only appear now, and the guests need the later hosts to run on.
 func (t *turn) awaitHealthy(ctx context.Context, duration time.Duration) error {
 	hosts := slices.Concat(t.State.Batches...)
-	return t.awaitNoProblem(ctx, "not healthy after %v; %s", duration, func(s *ft.Status) string {
+	return t.awaitNoProblem(ctx, "not healthy after %v; %s", duration, func(s *overview.Status) string {
 		for i := range s.Hosts {
 			if why := operation.WhyUnhealthy(&s.Hosts[i]); why != "" && slices.Contains(hosts, s.Hosts[i].Name) {
 				return why

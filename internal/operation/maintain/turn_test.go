@@ -6,13 +6,14 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 )
 
 // With --restart-guests, the guests that a failed drain leaves behind go down with their host.
 func TestTheStepOfADrainIsRepeatedWhileAHostIsUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		read := func(context.Context) (ft.Status, error) { return ft.Status{}, nil }
+		read := func(context.Context) (overview.Status, error) { return overview.Status{}, nil }
 		r := operation.Local(read, operation.Running, ft.AuditInfo{}, operation.Discard)
 		attempts := 0
 		switchover := operation.Step{Do: func(context.Context, *operation.Run) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/notes"
 	"ftagent/internal/planner"
@@ -30,7 +31,7 @@ func (g *Switch) announce(ctx context.Context, l Failovers, s *operation.State, 
 	}
 	// The replica on the destination takes the place of the first secondary.
 	kept := p.Secondaries[min(1, len(p.Secondaries)):]
-	p.Secondaries = append([]ft.InstanceStatus{{Instance: ft.Instance{Host: route.To}}}, kept...)
+	p.Secondaries = append([]overview.InstanceStatus{{Instance: ft.Instance{Host: route.To}}}, kept...)
 	// Announce it as in a dry run, because a refusal would otherwise only show after the whole copy.
 	if err := g.announceSwitchover(ctx, l, log, p, true, true); err != nil || route.Leaves == "" {
 		return err
@@ -48,7 +49,7 @@ func (g *Switch) announce(ctx context.Context, l Failovers, s *operation.State, 
 
 // announceSwitchover tells the operator what a guest leaves behind and, if say is set, where it moves. For a dry run, it reports the
 // refusals and delays that otherwise only the real switchover would find.
-func (g *Switch) announceSwitchover(ctx context.Context, l Failovers, log operation.Log, p ft.PairStatus, say, dryRun bool) error {
+func (g *Switch) announceSwitchover(ctx context.Context, l Failovers, log operation.Log, p overview.PairStatus, say, dryRun bool) error {
 	if err := g.mover.CheckSnapshots(ctx, l, p); err != nil {
 		return err
 	}
@@ -85,7 +86,7 @@ func (g *Switch) announceSwitchover(ctx context.Context, l Failovers, log operat
 }
 
 // AnnounceOff says where a guest moves that is shut off, if say is set. It returns an error if the guest has saved memory on its host.
-func AnnounceOff(ctx context.Context, l Failovers, log operation.Log, p ft.PairStatus, say bool) error {
+func AnnounceOff(ctx context.Context, l Failovers, log operation.Log, p overview.PairStatus, say bool) error {
 	if viewOf(ctx, l, p).Record.LastKnown.Stopped == ft.StopSaved {
 		return ft.KeepsSavedMemory(p.Called(), p.Off.Host)
 	}

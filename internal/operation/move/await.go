@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -133,7 +134,7 @@ func errorOf(name string, f *ft.Failover) error {
 }
 
 // AwaitJob waits until libvirt has no job for a guest, and reports whether there was one.
-func AwaitJob(ctx context.Context, l Failovers, r *operation.Run, p ft.PairStatus) (waited bool, _ error) {
+func AwaitJob(ctx context.Context, l Failovers, r *operation.Run, p overview.PairStatus) (waited bool, _ error) {
 	until := ft.ZonedDate(time.Now().Add(jobTimeout).Local())
 	shown := ""
 	isFree, err := r.Await(ctx, jobTimeout, func() bool {
@@ -153,13 +154,13 @@ func AwaitJob(ctx context.Context, l Failovers, r *operation.Run, p ft.PairStatu
 // settle waits until both hosts of each running mirrored guest that was switched over have reported their new roles, and the guest's
 // other replicas have caught up. The switchovers have already succeeded, so a timeout is not an error.
 func (m *Mover) settle(ctx context.Context, r *operation.Run) {
-	pairs := slices.DeleteFunc(m.unsettled, func(p ft.PairStatus) bool { return p.Off != nil || !p.Mechanism.Has(ft.Switchover) })
+	pairs := slices.DeleteFunc(m.unsettled, func(p overview.PairStatus) bool { return p.Off != nil || !p.Mechanism.Has(ft.Switchover) })
 	m.unsettled = nil
 	if len(pairs) == 0 {
 		return
 	}
 	_, _ = r.Await(ctx, operation.SettleTimeout, func() bool {
-		pairs = slices.DeleteFunc(pairs, func(p ft.PairStatus) bool { return !isSettling(r.Status, p) })
+		pairs = slices.DeleteFunc(pairs, func(p overview.PairStatus) bool { return !isSettling(r.Status, p) })
 		return len(pairs) == 0
 	})
 	for _, p := range pairs {
@@ -183,7 +184,7 @@ func failedIn(v wire.FailoverView) *ft.Failover {
 
 // isSettling reports whether the status of a guest is still going to change as a result of its switchover. before is the pair's
 // state before the switchover.
-func isSettling(s ft.Status, before ft.PairStatus) bool {
+func isSettling(s overview.Status, before overview.PairStatus) bool {
 	g := new(operation.GuestOf(s, before.Name))
 	if g.SwitchingTo != "" {
 		return g.SwitchingTo == g.Host // A different destination means that another switchover has begun.
@@ -202,7 +203,7 @@ func isSettling(s ft.Status, before ft.PairStatus) bool {
 // viewOf returns the leader's view of a mirrored guest, which includes its libvirt job, snapshots and checkpoints. It
 // returns the zero value for other guests, and if the request fails. That is safe, because the guest's host refuses anything
 // that would break a job.
-func viewOf(ctx context.Context, l Failovers, p ft.PairStatus) wire.FailoverView {
+func viewOf(ctx context.Context, l Failovers, p overview.PairStatus) wire.FailoverView {
 	if p.Mechanism.Has(ft.DiskReplica) {
 		if v, err := l.FailoverStatus(ctx, p.Name); err == nil {
 			return v

@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -16,7 +17,7 @@ import (
 // This file refuses the moves that cannot succeed.
 
 // MaySwitch returns an error if the primary and the secondary of a pair cannot swap roles now.
-func MaySwitch(p ft.PairStatus) error {
+func MaySwitch(p overview.PairStatus) error {
 	switch {
 	case !p.Mechanism.IsMirroredOrCOLO():
 		return &ft.Fault{Code: ft.FaultInput, Text: p.Called() + " is a replicated pair: switch it with its application's tools"}
@@ -25,7 +26,7 @@ func MaySwitch(p ft.PairStatus) error {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: %v", p.Called(), p.Protection.Suspended), Hint: hint}
 	case p.MovablePrimary() == nil:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " cannot be switched, because it is not running", Hint: "ftctl status " + text.Shell(p.Called())}
-	case p.Stopped == ft.ServiceDown && (p.Lost == ft.LostPrimary || p.Lost == ft.LostBoth):
+	case p.Stopped == overview.ServiceDown && (p.Lost == overview.LostPrimary || p.Lost == overview.LostBoth):
 		return hostIsDead(p, p.Primary.Host)
 	case len(p.Secondaries) == 0:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no " + phrase.Secondary(p.Mechanism), Hint: "ftctl protect " + text.Shell(p.Called())}
@@ -35,14 +36,14 @@ func MaySwitch(p ft.PairStatus) error {
 	return nil
 }
 
-func hostIsDead(p ft.PairStatus, host ft.HostID) error {
+func hostIsDead(p overview.PairStatus, host ft.HostID) error {
 	why := fmt.Sprintf("%s cannot be switched, because its host, %s, is dead", p.Called(), host)
 	return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl failover " + text.Shell(p.Called())}
 }
 
 // checkHostsAlive returns an error if a guest's host or its destination is dead. The leader's own refusal would look temporary, and the
 // operation would keep its claim on a guest that needs other work.
-func checkHostsAlive(s ft.Status, p ft.PairStatus, from, to ft.HostID) error {
+func checkHostsAlive(s overview.Status, p overview.PairStatus, from, to ft.HostID) error {
 	switch {
 	case isLost(s, from):
 		return hostIsDead(p, from)
@@ -54,7 +55,7 @@ func checkHostsAlive(s ft.Status, p ft.PairStatus, from, to ft.HostID) error {
 
 // checkDestinationAllowed refuses the switchover of a guest on shared storage to a host that is not allowed. The leader cannot
 // refuse it, because the guest is unprotected during its migration.
-func checkDestinationAllowed(p ft.PairStatus) error {
+func checkDestinationAllowed(p overview.PairStatus) error {
 	if host := operation.FirstReplica(p); operation.SharesDisks(p) && p.Disallows(host) {
 		return ft.NotAllowedFault(p.Called(), host)
 	}
@@ -62,7 +63,7 @@ func checkDestinationAllowed(p ft.PairStatus) error {
 }
 
 // checkRoute returns an error if a guest cannot begin its route, or if the route is no longer the one from where the guest is.
-func checkRoute(ctx context.Context, l Leader, s *operation.State, p ft.PairStatus, route planner.Route) error {
+func checkRoute(ctx context.Context, l Leader, s *operation.State, p overview.PairStatus, route planner.Route) error {
 	switch at := p.MovablePrimary(); {
 	case at != nil && at.Host != route.From:
 		return operation.ChangedSince("%s is now on %s", p.Called(), at.Host)

@@ -17,6 +17,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/plans"
@@ -62,7 +63,7 @@ type Mover struct {
 
 	// leftSnapshots has the snapshots that guests had left on other hosts when the run began.
 	leftSnapshots map[guestOnHost]ft.Listed
-	unsettled     []ft.PairStatus // unsettled has the guests that were switched over, as they were before.
+	unsettled     []overview.PairStatus // unsettled has the guests that were switched over, as they were before.
 	errs          []error
 }
 
@@ -174,7 +175,7 @@ func (move *Move) midway(host ft.HostID, message string) (_, hint string) {
 }
 
 // newSecondary returns the step that a COLO pair needs at its destination. Its switchover is a failover, which leaves it without a secondary.
-func (move *Move) newSecondary(l Leader, p ft.PairStatus) []operation.Step {
+func (move *Move) newSecondary(l Leader, p overview.PairStatus) []operation.Step {
 	if !p.Mechanism.Has(ft.LockStep) || move.From == move.To || move.hasSecondary {
 		return nil
 	}
@@ -207,7 +208,7 @@ func (m *Mover) Finish(ctx context.Context, l Failovers, r *operation.Run) error
 }
 
 // Locate returns the host of a protected guest, even if the status does not show its last move yet. The view has that move.
-func Locate(ctx context.Context, l Failovers, s ft.Status, pair string) (ft.HostID, wire.FailoverView) {
+func Locate(ctx context.Context, l Failovers, s overview.Status, pair string) (ft.HostID, wire.FailoverView) {
 	view, _ := l.FailoverStatus(ctx, pair) // A guest that has never moved may have no record.
 	return cmp.Or(newHost(view.Record), operation.GuestOf(s, pair).Host), view
 }

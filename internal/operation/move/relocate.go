@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/plans"
@@ -27,7 +28,7 @@ func DeletesReplica(s *operation.State, guest string, host ft.HostID) string {
 
 // relocation returns the step that moves a guest's replica to the destination of its route, unless the replica is there. If isNext is
 // true, it also looks for a plan that is doing so.
-func (move *Move) relocation(ctx context.Context, l Leader, s *operation.State, p ft.PairStatus, isNext bool) []operation.Step {
+func (move *Move) relocation(ctx context.Context, l Leader, s *operation.State, p overview.PairStatus, isNext bool) []operation.Step {
 	step := operation.Step{Name: fmt.Sprintf("the copy of %s to %s", move.Route.Guest, move.To)}
 	if !operation.SharesDisks(p) {
 		step.Harms = []string{DeletesReplica(s, move.Route.Guest, move.Leaves)}
@@ -48,12 +49,12 @@ func (move *Move) relocation(ctx context.Context, l Leader, s *operation.State, 
 	return []operation.Step{step}
 }
 
-func hasReplicaOn(p *ft.PairStatus, host ft.HostID) bool {
+func hasReplicaOn(p *overview.PairStatus, host ft.HostID) bool {
 	return p != nil && slices.Contains(p.SecondaryHosts(), host)
 }
 
 // copyReplica starts the plan that moves the replica, and watches it.
-func (move *Move) copyReplica(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus) error {
+func (move *Move) copyReplica(ctx context.Context, l Leader, r *operation.Run, p overview.PairStatus) error {
 	if p.MovablePrimary() == nil || len(p.Secondaries) == 0 {
 		return move.notYetThere()
 	}

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/notes"
@@ -20,7 +21,7 @@ import (
 // protects it again, even after a failure, a cancellation or a change of leader.
 
 // switchShared moves a guest on shared storage to the host of its first secondary, and leaves it unprotected.
-func switchShared(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus, prefer bool) error {
+func switchShared(ctx context.Context, l Leader, r *operation.Run, p overview.PairStatus, prefer bool) error {
 	if err := cmp.Or(MaySwitch(p), p.Protection.CheckCPU(p.Called(), operation.FirstReplica(p)), checkRoleForShared(ctx, l, p)); err != nil {
 		return err
 	}
@@ -76,7 +77,7 @@ func (a *attempts) afterShared(s *operation.State, err error) error {
 }
 
 // checkRoleForShared returns an error if a guest is on shared storage, and the caller may not protect it again after its switchover.
-func checkRoleForShared(ctx context.Context, l Leader, p ft.PairStatus) error {
+func checkRoleForShared(ctx context.Context, l Leader, p overview.PairStatus) error {
 	if !operation.SharesDisks(p) {
 		return nil
 	}
@@ -88,7 +89,7 @@ func checkRoleForShared(ctx context.Context, l Leader, p ft.PairStatus) error {
 
 // removePair removes a pair, and waits until the status shows that. It uses a plan, so that anything that would block the
 // following migration also blocks the removal.
-func removePair(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus) error {
+func removePair(ctx context.Context, l Leader, r *operation.Run, p overview.PairStatus) error {
 	notes.Restarts(r.Log, p)
 	notes.Removal(r.Log, p, ft.Move{})
 	remove := func() error {

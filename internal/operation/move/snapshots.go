@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 )
 
 // A guest cannot take its libvirt snapshots to another host. This file refuses a planned move that would leave them behind, unless
@@ -24,7 +25,7 @@ type SnapshotsError struct{ error }
 func (s *SnapshotsError) Unwrap() error { return s.error }
 
 // CheckSnapshots refuses to move the guests if any of them would leave snapshots behind.
-func (m *Mover) CheckSnapshots(ctx context.Context, l Failovers, pairs ...ft.PairStatus) error {
+func (m *Mover) CheckSnapshots(ctx context.Context, l Failovers, pairs ...overview.PairStatus) error {
 	if m.LeaveSnapshots {
 		return nil
 	}
@@ -57,7 +58,7 @@ type guestOnHost struct {
 }
 
 // snapshotsLeftBehind returns the snapshots in the copies that guests have on other hosts than their own.
-func snapshotsLeftBehind(s ft.Status) map[guestOnHost]ft.Listed {
+func snapshotsLeftBehind(s overview.Status) map[guestOnHost]ft.Listed {
 	left := map[guestOnHost]ft.Listed{}
 	for _, p := range s.Pairs {
 		if p.Protection == nil {

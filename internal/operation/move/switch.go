@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/forecast"
@@ -30,12 +31,12 @@ type Switch struct {
 }
 
 // SwitchAlong returns the goal of moving guests along their routes.
-func SwitchAlong(s ft.Status, routes []planner.Route) *Switch {
+func SwitchAlong(s overview.Status, routes []planner.Route) *Switch {
 	return &Switch{Scope: ScopeOfRoutes(s, routes), Routes: routes}
 }
 
 // SwitchToReplicas returns the goal of switching each guest over to its best replica.
-func SwitchToReplicas(s ft.Status, pairs []ft.PairStatus) (*Switch, error) {
+func SwitchToReplicas(s overview.Status, pairs []overview.PairStatus) (*Switch, error) {
 	goal := &Switch{Scope: operation.ScopeOfPairs(s, pairs...), ToReplicas: true}
 	for _, p := range pairs {
 		if err := MaySwitch(p); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/goals"
@@ -142,7 +143,7 @@ func (a *aborted) Task() (task ledger.Task) {
 	return task
 }
 
-func (a *aborted) Read(ctx context.Context) (ft.Status, error)                     { return a.Status(ctx) }
+func (a *aborted) Read(ctx context.Context) (overview.Status, error)               { return a.Status(ctx) }
 func (*aborted) Changed() <-chan struct{}                                          { return nil }
 func (*aborted) Store(context.Context, ledger.Task) error                          { return nil }
 func (*aborted) Enter(*operation.Step) bool                                        { return true }

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -44,7 +45,7 @@ type attempts struct {
 
 // SwitchAtOnce makes one attempt to switch a guest over to its first secondary. It returns an error instead of waiting for a backup, a
 // resync or a plan. A guest on shared storage is unprotected afterwards, until the step from ProtectAgain has been taken.
-func SwitchAtOnce(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus) error {
+func SwitchAtOnce(ctx context.Context, l Leader, r *operation.Run, p overview.PairStatus) error {
 	if job := viewOf(ctx, l, p).Job; job != "" {
 		return ft.BusyWith(p.Called(), job)
 	}
@@ -56,7 +57,7 @@ func SwitchAtOnce(ctx context.Context, l Leader, r *operation.Run, p ft.PairStat
 }
 
 // requestSwitchover has a guest switched over to its first secondary, and waits for the result.
-func requestSwitchover(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus, prefer bool) (wire.FailoverView, error) {
+func requestSwitchover(ctx context.Context, l Leader, r *operation.Run, p overview.PairStatus, prefer bool) (wire.FailoverView, error) {
 	request := wire.FailoverRequest{Pair: p.Name, Switch: true, To: operation.Target(p), By: r.By, Reason: cmp.Or(r.Reason, "switch")}
 	// A leader that shows no preferred host cannot store one, and may reject the key.
 	request.Prefer = prefer && p.Protection != nil && p.Protection.Hosts.Preferred != ""
@@ -68,7 +69,7 @@ func requestSwitchover(ctx context.Context, l Leader, r *operation.Run, p ft.Pai
 }
 
 // switchover returns the step that switches a guest over to the host of one of its replicas.
-func (m *Mover) switchover(l Leader, move *Move, p ft.PairStatus, to ft.HostID) operation.Step {
+func (m *Mover) switchover(l Leader, move *Move, p overview.PairStatus, to ft.HostID) operation.Step {
 	p = operation.WithDestination(p, to)
 	prefer := move.Prefer && to == move.To
 	return operation.Step{Name: move.switchoverName(to), Do: func(ctx context.Context, r *operation.Run) error {
@@ -105,7 +106,7 @@ func (move *Move) switchoverName(to ft.HostID) string {
 }
 
 // watchSwitchover returns the step that waits for a switchover or a failover that is in progress, whatever its result.
-func (m *Mover) watchSwitchover(l Leader, move *Move, p ft.PairStatus, v wire.FailoverView) operation.Step {
+func (m *Mover) watchSwitchover(l Leader, move *Move, p overview.PairStatus, v wire.FailoverView) operation.Step {
 	f := v.Record.Failover
 	step := operation.Step{Name: move.switchoverName(f.To), Do: func(ctx context.Context, r *operation.Run) error {
 		move.sayItContinues(r, p)
@@ -126,7 +127,7 @@ func (m *Mover) watchSwitchover(l Leader, move *Move, p ft.PairStatus, v wire.Fa
 }
 
 // sayItContinues sets the message for Ctrl-C during a switchover.
-func (move *Move) sayItContinues(r *operation.Run, p ft.PairStatus) {
+func (move *Move) sayItContinues(r *operation.Run, p overview.PairStatus) {
 	message := fmt.Sprintf("interrupted: the switch of %s continues if it has already started", p.Called())
 	hint := "ftctl status"
 	if p.Mechanism.Has(ft.Switchover) {
@@ -149,7 +150,7 @@ func (move *Move) sayItContinues(r *operation.Run, p ft.PairStatus) {
 }
 
 // report shows the result of a switchover that has succeeded. p is the pair as it was before.
-func (m *Mover) report(ctx context.Context, r *operation.Run, move *Move, p ft.PairStatus, v wire.FailoverView) {
+func (m *Mover) report(ctx context.Context, r *operation.Run, move *Move, p overview.PairStatus, v wire.FailoverView) {
 	f := v.Record.Failover
 	verb := "is running"
 	if f.Off {
@@ -170,7 +171,7 @@ func (m *Mover) report(ctx context.Context, r *operation.Run, move *Move, p ft.P
 
 // afterFailure returns the error of a switchover that has failed with err. f is nil if it has not begun, or if its outcome is unknown.
 // The step is repeated if the cause was a plan, a libvirt job, the start of a shut-off guest, or a restart of the replica.
-func (move *Move) afterFailure(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus, f *ft.Failover, err error) error {
+func (move *Move) afterFailure(ctx context.Context, l Leader, r *operation.Run, p overview.PairStatus, f *ft.Failover, err error) error {
 	switch {
 	case operation.IsWaitedFor(err):
 		return plans.Retry(ctx, l, r, err)
@@ -200,7 +201,7 @@ func (move *Move) afterFailure(ctx context.Context, l Leader, r *operation.Run, 
 	return err
 }
 
-func isLost(s ft.Status, host ft.HostID) bool {
+func isLost(s overview.Status, host ft.HostID) bool {
 	h := s.HostsByName()[host]
 	return h != nil && h.State == ft.StateDead
 }
@@ -219,7 +220,7 @@ func (move *Move) veto(r *operation.Run, why string) {
 }
 
 // awaitCause finds out whether the cause of a failed switchover passes, and waits until it has.
-func (a *attempts) awaitCause(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus, f *ft.Failover, err error) (hasPassed bool, _ error) {
+func (a *attempts) awaitCause(ctx context.Context, l Leader, r *operation.Run, p overview.PairStatus, f *ft.Failover, err error) (hasPassed bool, _ error) {
 	if f != nil && f.Off {
 		if wasStarted, _ := r.Await(ctx, lossReportTimeout, func() bool { return viewOf(ctx, l, p).PrimaryIsServing }); wasStarted {
 			r.Say("%s was started in the meantime, and will move when its replica is in sync again", p.Called())
@@ -238,7 +239,7 @@ func (a *attempts) awaitCause(ctx context.Context, l Leader, r *operation.Run, p
 }
 
 // awaitProtection waits until the leader knows that a guest is protected, or that it is not. The caller continues in any case.
-func awaitProtection(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus, limit time.Duration, isProtected bool) {
+func awaitProtection(ctx context.Context, l Leader, r *operation.Run, p overview.PairStatus, limit time.Duration, isProtected bool) {
 	_, _ = r.Await(ctx, limit, func() bool {
 		protection := viewOf(ctx, l, p).Protection
 		return protection == nil || (protection.State == ft.ProtectionProtected) == isProtected
@@ -246,7 +247,7 @@ func awaitProtection(ctx context.Context, l Leader, r *operation.Run, p ft.PairS
 }
 
 // lostReplicaHint returns a hint if a mirrored guest has lost its replica in a failed switchover, and an empty string otherwise.
-func lostReplicaHint(ctx context.Context, l Leader, r *operation.Run, p ft.PairStatus) (hint string) {
+func lostReplicaHint(ctx context.Context, l Leader, r *operation.Run, p overview.PairStatus) (hint string) {
 	_, _ = r.Await(ctx, lossReportTimeout, func() bool { // The hint is optional.
 		switch v := viewOf(ctx, l, p); {
 		case v.Protection == nil:

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/operation"
 	"ftagent/internal/planner"
@@ -26,7 +27,7 @@ func (u Unreachable) Ask(question string) string {
 
 // AddressesThatStay warns of each guest whose address would stay behind at the end of its route, and returns these guests. It uses
 // only Pair and To of a route. If To is empty, the destination is not chosen yet, and may be the host of any replica.
-func AddressesThatStay(log operation.Log, s ft.Status, routes ...planner.Route) (guests Unreachable) {
+func AddressesThatStay(log operation.Log, s overview.Status, routes ...planner.Route) (guests Unreachable) {
 	for _, route := range routes {
 		g := operation.GuestOf(s, route.Pair)
 		if route.To == g.Host {
@@ -49,7 +50,7 @@ func AddressesThatStay(log operation.Log, s ft.Status, routes ...planner.Route) 
 }
 
 // LostByMigrations returns the guests that some moves live-migrate away from their networks.
-func LostByMigrations(hosts []ft.HostStatus, moves []ft.Move) (guests Unreachable) {
+func LostByMigrations(hosts []overview.HostStatus, moves []ft.Move) (guests Unreachable) {
 	for _, m := range moves {
 		if len(networksLeft(hosts, m)) > 0 {
 			guests = append(guests, m.Domain)
@@ -59,7 +60,7 @@ func LostByMigrations(hosts []ft.HostStatus, moves []ft.Move) (guests Unreachabl
 }
 
 // Migrations warns of the guests that LostByMigrations returns, and returns them too.
-func Migrations(log operation.Log, hosts []ft.HostStatus, moves []ft.Move) Unreachable {
+func Migrations(log operation.Log, hosts []overview.HostStatus, moves []ft.Move) Unreachable {
 	for _, m := range moves {
 		if networks := networksLeft(hosts, m); len(networks) > 0 {
 			log.Warn(addressStays, m.Domain, ft.LocalNetworksText(networks))
@@ -70,8 +71,8 @@ func Migrations(log operation.Log, hosts []ft.HostStatus, moves []ft.Move) Unrea
 
 // networksLeft returns the networks that a guest leaves behind in a move. It returns none for the move of a replica, and for a guest
 // that is moved in order to be protected, because ftctl protect asks about its address.
-func networksLeft(hosts []ft.HostStatus, m ft.Move) []string {
-	i := slices.IndexFunc(hosts, func(h ft.HostStatus) bool { return h.Name == m.From })
+func networksLeft(hosts []overview.HostStatus, m ft.Move) []string {
+	i := slices.IndexFunc(hosts, func(h overview.HostStatus) bool { return h.Name == m.From })
 	if i < 0 || m.Destination() == "" || m.ForProtection() {
 		return nil
 	}
@@ -79,7 +80,7 @@ func networksLeft(hosts []ft.HostStatus, m ft.Move) []string {
 }
 
 // RoutesOff returns a route without a destination for each protected guest that runs on one of the hosts.
-func RoutesOff(s ft.Status, hosts []ft.HostID) (routes []planner.Route) {
+func RoutesOff(s overview.Status, hosts []ft.HostID) (routes []planner.Route) {
 	for _, p := range s.Pairs {
 		if p.Mechanism.IsMirroredOrCOLO() && operation.IsOn(p.Primary, hosts) {
 			routes = append(routes, planner.Route{Pair: p.Name})
@@ -89,7 +90,7 @@ func RoutesOff(s ft.Status, hosts []ft.HostID) (routes []planner.Route) {
 }
 
 // AddressFollowsToReplicas reports whether a guest's address is known to follow it to the host of each of its replicas.
-func AddressFollowsToReplicas(g *ft.GuestStatus) bool {
+func AddressFollowsToReplicas(g *overview.GuestStatus) bool {
 	address := g.Address()
 	return !slices.ContainsFunc(address.Hosts[1:], func(to ft.HostID) bool {
 		return address.WhyItStaysBehind(to) != "" || address.IsUnchecked(to)

@@ -3,13 +3,13 @@ package notes
 import (
 	"testing"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
 func TestAGuestBehindNATIsNamedInTheQuestionAndIsNotBalanced(t *testing.T) {
-	s := ft.Status{Guests: []ft.GuestStatus{
+	s := overview.Status{Guests: []overview.GuestStatus{
 		{Name: "web", Pair: "web", Host: "host-a", Replica: "host-b", LocalNetworks: []string{"the network default"}},
 		{Name: "db", Pair: "db", Host: "host-a", Replica: "host-b"},
 	}}

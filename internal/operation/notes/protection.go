@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -13,8 +13,8 @@ import (
 // A guest whose replicas are in sync may still be degraded by its setup, and its failover may wait for an operator.
 
 // flawedGuest returns the guest of a pair if it is degraded by its setup, and otherwise nil.
-func flawedGuest(s ft.Status, pair string) *ft.GuestStatus {
-	i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Pair == pair && g.IfLost.Flaw.IsOfSetup() })
+func flawedGuest(s overview.Status, pair string) *overview.GuestStatus {
+	i := slices.IndexFunc(s.Guests, func(g overview.GuestStatus) bool { return g.Pair == pair && g.IfLost.Flaw.IsOfSetup() })
 	if i < 0 {
 		return nil
 	}
@@ -22,7 +22,7 @@ func flawedGuest(s ft.Status, pair string) *ft.GuestStatus {
 }
 
 // ProtectedText returns the words that follow the name of a guest whose replicas are in sync.
-func ProtectedText(s ft.Status, pair string) string {
+func ProtectedText(s overview.Status, pair string) string {
 	if flawedGuest(s, pair) != nil {
 		return "is replicated"
 	}
@@ -30,7 +30,7 @@ func ProtectedText(s ft.Status, pair string) string {
 }
 
 // Failovers says which of the given pairs are degraded by their setup, and whether failovers wait for an operator.
-func Failovers(log operation.Log, s ft.Status, pairs ...string) {
+func Failovers(log operation.Log, s overview.Status, pairs ...string) {
 	var shared Shared
 	for _, pair := range pairs {
 		if g := flawedGuest(s, pair); g != nil {
@@ -48,21 +48,21 @@ func Failovers(log operation.Log, s ft.Status, pairs ...string) {
 }
 
 // ProtectedBy returns the sentence about a guest that has all of its replicas.
-func ProtectedBy(s ft.Status, pair, guest string, set summary.Set) string {
+func ProtectedBy(s overview.Status, pair, guest string, set summary.Set) string {
 	return guest + " " + ProtectedText(s, pair) + " by " + phrase.Count(len(set.All), "replica") + ", on " + phrase.SomeHosts(set.Hosts())
 }
 
 // Voters warns if the replicas of one of the guests would survive a failure that the majority of the voters would not. It
 // omits risks that no choice of voters can avoid; ftctl doctor and ftctl drill report those.
-func Voters(log operation.Log, s ft.Status, pairs ...string) {
-	guests := slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.PairStatus) bool { return !slices.Contains(pairs, p.Name) })
+func Voters(log operation.Log, s overview.Status, pairs ...string) {
+	guests := slices.DeleteFunc(slices.Clone(s.Pairs), func(p overview.PairStatus) bool { return !slices.Contains(pairs, p.Name) })
 	if risk := s.AvoidableVoterRisk(guests...); risk != "" {
 		log.Say("%s", risk)
 	}
 }
 
 // Restarts tells the operator which guests must be restarted after their protection has ended.
-func Restarts(log operation.Log, pairs ...ft.PairStatus) {
+func Restarts(log operation.Log, pairs ...overview.PairStatus) {
 	var names []string
 	for _, p := range pairs {
 		if p.Protection != nil && p.Protection.RestartAfter {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -19,7 +20,7 @@ import (
 
 // Leaving tells the operator which snapshots and checkpoints stay on a guest's host after a switchover or failover,
 // according to the last report.
-func Leaving(log operation.Log, p ft.PairStatus) {
+func Leaving(log operation.Log, p overview.PairStatus) {
 	switch {
 	case p.Protection == nil:
 	case p.Primary == nil: // The guest is shut off.
@@ -31,7 +32,7 @@ func Leaving(log operation.Log, p ft.PairStatus) {
 
 // Removals tells the operator what a plan does to the snapshots and checkpoints in the replicas that it removes, and to
 // stale copies that are being kept.
-func Removals(log operation.Log, s ft.Status, plan ft.Plan) {
+func Removals(log operation.Log, s overview.Status, plan ft.Plan) {
 	if len(plan.Moves) == 0 {
 		return
 	}
@@ -49,7 +50,7 @@ func Removals(log operation.Log, s ft.Status, plan ft.Plan) {
 
 // Removal is like Removals, for a single move. A move without a source host removes the outdated replica. The zero Move
 // stands for the removal of the pair.
-func Removal(log operation.Log, p ft.PairStatus, m ft.Move) {
+func Removal(log operation.Log, p overview.PairStatus, m ft.Move) {
 	if p.Protection == nil {
 		return
 	}
@@ -68,7 +69,7 @@ func Removal(log operation.Log, p ft.PairStatus, m ft.Move) {
 
 // NewReplica tells the operator, before there is a plan, what a new replica does to the snapshots and checkpoints in the
 // pair's old replicas. to is the requested host, or empty for any host.
-func NewReplica(log operation.Log, s ft.Status, pair string, to ft.HostID) {
+func NewReplica(log operation.Log, s overview.Status, pair string, to ft.HostID) {
 	switch p := operation.PairOf(s, pair); {
 	case p == nil || p.Protection == nil || len(p.Secondaries) > 0:
 	case to != "":
@@ -88,7 +89,7 @@ func oldImages(log operation.Log, pair string, host ft.HostID, points *ft.Libvir
 
 // Emptying tells the operator what happens to a guest's snapshots and checkpoints when the hosts are drained. The guest
 // moves without them, and the replica that contains them is removed.
-func Emptying(log operation.Log, p ft.PairStatus, hosts []ft.HostID) {
+func Emptying(log operation.Log, p overview.PairStatus, hosts []ft.HostID) {
 	if p.Protection == nil || p.Primary == nil || len(p.Secondaries) == 0 {
 		return
 	}
@@ -120,13 +121,13 @@ func Removed(log operation.Log, pair string, host ft.HostID, points *ft.LibvirtS
 // KeptCopies warns if a new replica of the guest would overwrite a stale copy (the guest's old images, for example from
 // before a failover) that is being kept. destination is the host of the new replica. If it is empty, the leader chooses the
 // host, so every kept copy is at risk. No replica overwrites a copy that may hold unique writes.
-func KeptCopies(log operation.Log, s ft.Status, guest string, destination ft.HostID) {
+func KeptCopies(log operation.Log, s overview.Status, guest string, destination ft.HostID) {
 	for _, old := range s.StaleCopies {
 		isAtRisk := old.Kept && !old.Unique
 		if !isAtRisk || destination != "" && destination != old.Host {
 			continue
 		}
-		if slices.ContainsFunc(summary.Find(&s, guest), func(g *ft.GuestStatus) bool { return g.UUID == old.UUID }) {
+		if slices.ContainsFunc(summary.Find(&s, guest), func(g *overview.GuestStatus) bool { return g.UUID == old.UUID }) {
 			log.Warn("a replica on %s overwrites the old copy of %s there; %s", old.Host, old.Name, old.Reason)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -27,7 +28,7 @@ func NewDrains(guests ...*Guest) *Drains {
 		d.Preferred[g.Name] = g.Host
 	}
 	d.Cluster = d
-	d.Describe = func(s *ft.Status) {
+	d.Describe = func(s *overview.Status) {
 		s.Controls = &ft.Controls{Maintenance: d.Round}
 		for i := range s.Hosts {
 			s.Hosts[i].Others = new(0)
@@ -42,7 +43,7 @@ func NewDrains(guests ...*Guest) *Drains {
 
 // IsClosed reports whether a host is draining.
 func (l *Leader) IsClosed(host ft.HostID) bool {
-	return slices.ContainsFunc(l.Hosts, func(h ft.HostStatus) bool { return h.Name == host && h.Draining })
+	return slices.ContainsFunc(l.Hosts, func(h overview.HostStatus) bool { return h.Name == host && h.Draining })
 }
 
 // Snapshot implements operation.Cluster. It has only the hosts.
@@ -69,7 +70,7 @@ func (d *Drains) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, erro
 			unresolved = append(unresolved, ft.Problem{Pair: string(g.Host) + "/" + g.Name, Reason: "its disks are not on shared storage"})
 		}
 		for _, target := range r.Drain {
-			isFree := func(h ft.HostStatus) bool {
+			isFree := func(h overview.HostStatus) bool {
 				return !h.Draining && !slices.Contains(append([]ft.HostID{g.Host, ft.HostID(target)}, g.Replicas...), h.Name)
 			}
 			if slices.Contains(g.Replicas, ft.HostID(target)) {
@@ -86,7 +87,7 @@ func (d *Drains) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, erro
 func (d *Drains) Operate(_ context.Context, o wire.Operation) (wire.OperationResponse, error) {
 	d.Lock()
 	defer d.Unlock()
-	host := slices.IndexFunc(d.Hosts, func(h ft.HostStatus) bool { return string(h.Name) == o.Target })
+	host := slices.IndexFunc(d.Hosts, func(h overview.HostStatus) bool { return string(h.Name) == o.Target })
 	text := o.Do.String() + " " + o.Target
 	switch {
 	case o.Do == ledger.EntryMaintain:

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/engine"
 )
@@ -27,14 +28,14 @@ type Leader struct {
 	operation.Cluster
 	// Mutex guards all fields. The methods that implement no interface expect it to be held.
 	sync.Mutex
-	Hosts  []ft.HostStatus
+	Hosts  []overview.HostStatus
 	Guests []*Guest
 	// Changes has everything that has changed, oldest first.
 	Changes []Event
 	// Describe, if not nil, adds what the model of a family of goals has to a status.
-	Describe func(*ft.Status)
+	Describe func(*overview.Status)
 
-	reported ft.Status
+	reported overview.Status
 	working  int // working counts the work that has begun and not ended.
 	plans    plans
 	term     ft.Term
@@ -55,7 +56,7 @@ type Fake = Leader
 type Guest struct {
 	Name        string
 	Host        ft.HostID
-	State       ft.Service
+	State       overview.Service
 	IsProtected bool
 	Replicas    []ft.HostID
 	DiskBytes   uint64
@@ -82,7 +83,7 @@ type Event struct {
 
 // Protected returns a running guest with replicas.
 func Protected(name string, host ft.HostID, replicas ...ft.HostID) *Guest {
-	return &Guest{Name: name, Host: host, State: ft.ServiceRunning, IsProtected: true, Replicas: replicas, DiskBytes: 1 << 30}
+	return &Guest{Name: name, Host: host, State: overview.ServiceRunning, IsProtected: true, Replicas: replicas, DiskBytes: 1 << 30}
 }
 
 // NewLeader returns a cluster of host-a to host-d with some guests. Call it in a synctest bubble.
@@ -90,7 +91,7 @@ func NewLeader(guests ...*Guest) *Leader {
 	l := &Leader{Guests: guests, term: 1, abortSwitchover: map[string]func(){}}
 	l.outer = l
 	for _, name := range []ft.HostID{"host-a", "host-b", "host-c", "host-d"} {
-		l.Hosts = append(l.Hosts, ft.HostStatus{Host: ft.Host{Name: name, State: ft.StateAlive}})
+		l.Hosts = append(l.Hosts, overview.HostStatus{Host: ft.Host{Name: name, State: ft.StateAlive}})
 	}
 	l.Report()
 	return l
@@ -150,9 +151,9 @@ func (l *Leader) Count(text string) int {
 
 // Report makes the status show the cluster as it is now.
 func (l *Leader) Report() {
-	s := ft.Status{Settled: true, Leader: new(ft.HostID("host-a")), Hosts: slices.Clone(l.Hosts), GuestCount: &ft.GuestCount{}}
+	s := overview.Status{Settled: true, Leader: new(ft.HostID("host-a")), Hosts: slices.Clone(l.Hosts), GuestCount: &overview.GuestCount{}}
 	for _, g := range l.Guests {
-		guest := ft.GuestStatus{Name: g.Name, UUID: g.Name, Host: g.Host, State: g.State, Pair: g.Ref().Pair}
+		guest := overview.GuestStatus{Name: g.Name, UUID: g.Name, Host: g.Host, State: g.State, Pair: g.Ref().Pair}
 		if g.IsProtected {
 			guest.Kind = ft.MechanismMirror.String()
 			s.Pairs = append(s.Pairs, g.pair())
@@ -166,12 +167,12 @@ func (l *Leader) Report() {
 	l.Wake()
 }
 
-func (g *Guest) pair() ft.PairStatus {
-	on := func(host ft.HostID) ft.InstanceStatus {
-		return ft.InstanceStatus{Instance: ft.Instance{Domain: g.Name, Host: host}}
+func (g *Guest) pair() overview.PairStatus {
+	on := func(host ft.HostID) overview.InstanceStatus {
+		return overview.InstanceStatus{Instance: ft.Instance{Domain: g.Name, Host: host}}
 	}
-	p := ft.PairStatus{Name: g.Name, Mechanism: ft.MechanismMirror, Protection: &ft.PairProtection{State: ft.ProtectionUnprotected}}
-	if g.State == ft.ServiceOff {
+	p := overview.PairStatus{Name: g.Name, Mechanism: ft.MechanismMirror, Protection: &ft.PairProtection{State: ft.ProtectionUnprotected}}
+	if g.State == overview.ServiceOff {
 		p.Off = new(on(g.Host))
 	} else {
 		p.Primary = new(on(g.Host))
@@ -197,7 +198,7 @@ func (l *Leader) Wake() {
 }
 
 // Status implements operation.Cluster. As in the real leader, what the ledger has does not lag.
-func (l *Leader) Status(context.Context) (ft.Status, error) {
+func (l *Leader) Status(context.Context) (overview.Status, error) {
 	l.Lock()
 	defer l.Unlock()
 	s := l.reported

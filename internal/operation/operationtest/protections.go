@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -38,7 +39,7 @@ func WithProtections(l *Leader) *Protections {
 }
 
 // describe adds the numbers of replicas to a status. The leader's next attempts begin when it has seen the hosts' reports.
-func (p *Protections) describe(s *ft.Status) {
+func (p *Protections) describe(s *overview.Status) {
 	for i := range s.Pairs {
 		pair := &s.Pairs[i]
 		pair.Protection.Wanted = p.countOf(p.leader.Guest(pair.Name))
@@ -76,7 +77,7 @@ func (p *Protections) attempt() {
 	p.closeRequests()
 	var moves []ft.Move
 	for _, g := range l.Guests {
-		isFree := func(h ft.HostStatus) bool { return h.Name != g.Host && !slices.Contains(g.Replicas, h.Name) }
+		isFree := func(h overview.HostStatus) bool { return h.Name != g.Host && !slices.Contains(g.Replicas, h.Name) }
 		switch has := len(g.Replicas); {
 		case !g.IsProtected, has == 0 && !p.requests[g.Name].Open():
 		case has < p.countOf(g):

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 )
 
@@ -63,7 +64,7 @@ func (l *Leader) arrive(g *Guest) {
 	if f.Switch {
 		g.Replicas = append(g.Replicas, f.From)
 	} else {
-		g.State = ft.ServiceRunning
+		g.State = overview.ServiceRunning
 	}
 	g.Host = f.To
 	l.Change("%s is on %s", g.Name, g.Host)

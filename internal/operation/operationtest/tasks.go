@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -44,7 +45,7 @@ func (l *Leader) StoreTasks(_ context.Context, updates ...ledger.Task) error {
 }
 
 // StatusOf implements engine.Leader. It leaves out every guest that the real leader may leave out.
-func (l *Leader) StatusOf(ctx context.Context, claims ledger.Claims) (ft.Status, error) {
+func (l *Leader) StatusOf(ctx context.Context, claims ledger.Claims) (overview.Status, error) {
 	s, err := l.outer.Status(ctx)
 	var names []string
 	for _, g := range s.Guests {
@@ -52,13 +53,13 @@ func (l *Leader) StatusOf(ctx context.Context, claims ledger.Claims) (ft.Status,
 			names = append(names, g.Name)
 		}
 	}
-	s.Guests = slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestStatus) bool { return !slices.Contains(names, g.Name) })
-	s.Pairs = slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.PairStatus) bool { return operation.GuestOf(s, p.Name).Pair == "" })
+	s.Guests = slices.DeleteFunc(slices.Clone(s.Guests), func(g overview.GuestStatus) bool { return !slices.Contains(names, g.Name) })
+	s.Pairs = slices.DeleteFunc(slices.Clone(s.Pairs), func(p overview.PairStatus) bool { return operation.GuestOf(s, p.Name).Pair == "" })
 	return s, err
 }
 
 // isClaimed reports whether a guest is claimed, or has a copy on a claimed host.
-func isClaimed(s ft.Status, g ft.GuestStatus, claims ledger.Claims) bool {
+func isClaimed(s overview.Status, g overview.GuestStatus, claims ledger.Claims) bool {
 	hosts := []ft.HostID{g.Host}
 	if p := operation.PairOf(s, g.Pair); p != nil {
 		hosts = append(hosts, p.SecondaryHosts()...)

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -21,7 +22,7 @@ type Leader interface {
 	Run(ctx context.Context, id string) (wire.RunView, error)
 	Plans(ctx context.Context) (wire.PlanList, error)
 	// Status is needed only for the summary of a plan that moves other guests than mirrored ones.
-	Status(ctx context.Context) (ft.Status, error)
+	Status(ctx context.Context) (overview.Status, error)
 }
 
 // Propose asks the leader for a plan. It has the step repeated while hosts have just joined or left.

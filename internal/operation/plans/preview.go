@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -15,7 +16,7 @@ import (
 // This file has what an operator learns about a plan before it starts.
 
 // Announce shows a plan, its side effects, and how long it may take. It returns the guests whose addresses would stay behind.
-func Announce(ctx context.Context, l Leader, s ft.Status, log operation.Log, plan ft.Plan) notes.Unreachable {
+func Announce(ctx context.Context, l Leader, s overview.Status, log operation.Log, plan ft.Plan) notes.Unreachable {
 	if len(plan.Moves) == 0 {
 		log.ShowPlan(plan, s.Hosts, nil) // A pause does not affect such a plan.
 		return nil
@@ -29,7 +30,7 @@ func Announce(ctx context.Context, l Leader, s ft.Status, log operation.Log, pla
 }
 
 // Question returns the question with which an operator confirms a plan.
-func Question(s ft.Status, plan ft.Plan) string {
+func Question(s overview.Status, plan ft.Plan) string {
 	question := "Execute " + phrase.Count(len(plan.Moves), "move")
 	var deleted []string
 	for _, m := range Deletions(s, plan) {
@@ -42,7 +43,7 @@ func Question(s ft.Status, plan ft.Plan) string {
 }
 
 // Deletions returns the moves of a plan that delete a replica. A replica moves by creating a new one and deleting the old one.
-func Deletions(s ft.Status, plan ft.Plan) []ft.Move {
+func Deletions(s overview.Status, plan ft.Plan) []ft.Move {
 	pairs := s.PairsByName()
 	return slices.DeleteFunc(slices.Clone(plan.Moves), func(m ft.Move) bool {
 		hasReplicas := pairs[m.Pair] != nil && pairs[m.Pair].Mechanism.IsMirroredOrCOLO()
@@ -56,7 +57,7 @@ type Preflights interface {
 }
 
 // Preflight asks the hosts of each move to check it. If the request for a move fails, its result is a failed check.
-func Preflight(ctx context.Context, l Preflights, s ft.Status, plan ft.Plan) []ft.Preflight {
+func Preflight(ctx context.Context, l Preflights, s overview.Status, plan ft.Plan) []ft.Preflight {
 	// A move without a source or a destination only creates or removes a secondary.
 	moves := slices.DeleteFunc(slices.Clone(plan.Moves), func(m ft.Move) bool { return m.From == "" || m.Destination() == "" })
 	results := make([]ft.Preflight, len(moves))

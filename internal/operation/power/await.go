@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -66,7 +67,7 @@ func (g *Power) endIfOver(r *operation.Run, m *member, began time.Time) bool {
 		g.end(r, m, nil)
 	case !r.Holds(m.Guest):
 		g.end(r, m, operation.LeftAlone(m.Guest))
-	case cannotStart && guest.Recovery != ft.RecoveryAutomatic:
+	case cannotStart && guest.Recovery != overview.RecoveryAutomatic:
 		g.end(r, m, staysDown(guest))
 	case hasStarted && isStoppedAgain(guest, began):
 		g.end(r, m, failed(m, "%s was stopped again while it was being started", m.name))
@@ -104,19 +105,19 @@ func statusHint(name string) string { return "ftctl status " + text.Shell(name) 
 
 // isStoppedAgain reports whether someone has stopped a guest whose start began at the given time. Such a guest would otherwise keep
 // its start waiting, and with it the next start. The status may have missed both the process and its end.
-func isStoppedAgain(g ft.GuestStatus, began time.Time) bool {
-	if g.State != ft.ServiceOff {
+func isStoppedAgain(g overview.GuestStatus, began time.Time) bool {
+	if g.State != overview.ServiceOff {
 		return false
 	}
 	return g.Since.After(began) || time.Since(began) > startBeginsWithin
 }
 
 // staysDown returns the error for a guest that its host cannot start, and that will not fail over automatically.
-func staysDown(g ft.GuestStatus) error {
+func staysDown(g overview.GuestStatus) error {
 	hint := cmp.Or(g.Detail, statusHint(g.Name))
-	if g.Recovery != ft.RecoveryRepair && g.Help.Line != "" {
+	if g.Recovery != overview.RecoveryRepair && g.Help.Line != "" {
 		effect := " starts it from its replica"
-		if g.Recovery == ft.RecoveryRestore {
+		if g.Recovery == overview.RecoveryRestore {
 			effect = " restores it"
 		}
 		hint = strings.TrimPrefix(g.Detail+"; "+wire.LosslessFirst(g.LosslessAdvice, g.Help.Line+effect), "; ")
@@ -126,21 +127,21 @@ func staysDown(g ft.GuestStatus) error {
 
 // mayWaitForReplicas reports whether a guest that has just been started may still be paused, because its host has neither attached
 // nor outdated its replicas. The status shows such a guest as running for the first seconds. p may be nil.
-func mayWaitForReplicas(g ft.GuestStatus, p *ft.PairStatus) bool {
+func mayWaitForReplicas(g overview.GuestStatus, p *overview.PairStatus) bool {
 	if p == nil || p.Protection == nil {
 		return false
 	}
-	return p.Protection.State == ft.ProtectionUnknown && g.State == ft.ServiceRunning
+	return p.Protection.State == ft.ProtectionUnknown && g.State == overview.ServiceRunning
 }
 
 // showsResult reports whether the status of a guest shows that its start or stop has completed. p may be nil.
-func (g *Power) showsResult(guest ft.GuestStatus, p *ft.PairStatus) bool {
+func (g *Power) showsResult(guest overview.GuestStatus, p *overview.PairStatus) bool {
 	switch {
-	case p == nil || guest.State == ft.ServiceUnknown:
+	case p == nil || guest.State == overview.ServiceUnknown:
 		return false
 	case g.isStart():
-		return guest.State == ft.ServiceRunning
-	case guest.State == ft.ServiceOff:
+		return guest.State == overview.ServiceRunning
+	case guest.State == overview.ServiceOff:
 		return true
 	}
 	// A guest is cleanly shut off if it has no running primary, and no problem is reported for it.

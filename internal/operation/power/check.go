@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -49,8 +50,8 @@ func (g *Power) check(ctx context.Context, l Leader, s *operation.State) (e oper
 // isReached reports whether the status shows a single guest in the requested state.
 func (g *Power) isReached(s *operation.State) bool {
 	state := operation.GuestOf(s.Status, g.turns[0][0].pair.Name).State
-	isStarted := g.isStart() && state == ft.ServiceRunning
-	isStopped := g.Action() == operation.ActionStop && state == ft.ServiceOff
+	isStarted := g.isStart() && state == overview.ServiceRunning
+	isStopped := g.Action() == operation.ActionStop && state == overview.ServiceOff
 	return isStarted || isStopped
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -119,7 +120,7 @@ func (g *Failover) announce(ctx context.Context, l Leader, s *operation.State, e
 		return err
 	}
 	to := g.Result.View.For(request).To
-	p := cmp.Or(operation.PairOf(s.Status, request.Pair), &ft.PairStatus{})
+	p := cmp.Or(operation.PairOf(s.Status, request.Pair), &overview.PairStatus{})
 	notes.Leaving(e.Log(), *p)
 	notes.AddressesThatStay(e.Log(), s.Status, planner.Route{Pair: request.Pair, To: to})
 	if p.Mechanism.Has(ft.DiskReplica) { // Any other secondary is running already.
@@ -212,7 +213,7 @@ func (g *Failover) finish(ctx context.Context, r *operation.Run) error {
 	if g.ended[0] == nil && r.IsUnwatched { // A program's next request must find the guest on its new host.
 		_, _ = r.Await(ctx, operation.SettleTimeout, func() bool { // The failover has succeeded in any case.
 			now := operation.GuestOf(r.Status, g.Guests[0].Pair)
-			return now.State == ft.ServiceRunning && now.Host != g.From[0]
+			return now.State == overview.ServiceRunning && now.Host != g.From[0]
 		})
 	}
 	return g.ended[0]

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/operationtest"
@@ -23,7 +24,7 @@ func TestDisturbedFailovers(t *testing.T) {
 		t.Run(fmt.Sprint(guests), func(t *testing.T) {
 			operationtest.Disturb(t, operationtest.Case{
 				Setup: func() (*operationtest.Leader, operation.Goal) {
-					h := newHosts(ft.ServiceDown, guests...)
+					h := newHosts(overview.ServiceDown, guests...)
 					return h.l, h.failover(guests...)
 				},
 				IsReached: func(l *operationtest.Leader) bool {
@@ -44,7 +45,7 @@ func TestDisturbedFailovers(t *testing.T) {
 
 func TestFailoversBeginAtOnceEvenDuringAPlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHosts(ft.ServiceDown, "db", "mail", "web")
+		h := newHosts(overview.ServiceDown, "db", "mail", "web")
 		h.l.Lock()
 		h.l.Execute(h.l.Store(ft.Move{Pair: "mail", From: "host-b", To: "host-c"}))
 		h.l.Unlock()
@@ -58,7 +59,7 @@ func TestFailoversBeginAtOnceEvenDuringAPlan(t *testing.T) {
 
 func TestAFailoverIsRefusedIfTheGuestIsOnAnotherHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHosts(ft.ServiceDown, "web")
+		h := newHosts(overview.ServiceDown, "web")
 		goal := h.failover("web")
 		goal.From[0] = "host-c"
 		if _, err := operationtest.TrySubmit(t, h.l, goal); ft.CauseOf(err) != ft.CauseChanged {
@@ -69,7 +70,7 @@ func TestAFailoverIsRefusedIfTheGuestIsOnAnotherHost(t *testing.T) {
 
 func TestStuckFailoversShareOneTimeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, began := newHosts(ft.ServiceDown, "db", "mail", "web"), time.Now()
+		h, began := newHosts(overview.ServiceDown, "db", "mail", "web"), time.Now()
 		for _, g := range h.l.Guests[:2] {
 			g.Record.Failover = &ft.Failover{From: "host-a", To: "host-b", Phase: ft.FailoverIntent}
 		}
@@ -84,7 +85,7 @@ func TestStuckFailoversShareOneTimeLimit(t *testing.T) {
 
 func TestTheSurvivorStartsTheGuestsOfTheLostHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHosts(ft.ServiceDown, "db", "web")
+		h := newHosts(overview.ServiceDown, "db", "web")
 		left, err := power.Survive(t.Context(), h.l, h.l.Status, "host-b", "host-a")
 		if len(left) > 0 || err != nil || h.count("db is on host-b") != 1 || h.count("web is on host-b") != 1 {
 			t.Errorf("got %v and %v", left, err)

@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/operationtest"
@@ -26,11 +27,11 @@ type hosts struct {
 	// deaf has the guests that accept a request, but stay as they are.
 	deaf map[string]bool
 	// describe, if not nil, changes the status of each guest.
-	describe func(*ft.GuestStatus, *ft.PairStatus)
+	describe func(*overview.GuestStatus, *overview.PairStatus)
 }
 
 // newHosts returns a cluster with guests on host-a that are all in one state.
-func newHosts(state ft.Service, names ...string) *hosts {
+func newHosts(state overview.Service, names ...string) *hosts {
 	h := &hosts{abort: map[string]func(){}, refusals: map[string][]error{}, deaf: map[string]bool{}}
 	var guests []*operationtest.Guest
 	for _, name := range names {
@@ -40,7 +41,7 @@ func newHosts(state ft.Service, names ...string) *hosts {
 	}
 	h.l = operationtest.NewLeader(guests...)
 	h.l.Cluster = h
-	h.l.Describe = func(s *ft.Status) {
+	h.l.Describe = func(s *overview.Status) {
 		s.AfterTimeoutS = 60
 		for i := 0; h.describe != nil && i < len(s.Guests); i++ {
 			h.describe(&s.Guests[i], &s.Pairs[i])
@@ -50,7 +51,7 @@ func newHosts(state ft.Service, names ...string) *hosts {
 }
 
 // show changes how the status describes the guests.
-func (h *hosts) show(describe func(*ft.GuestStatus, *ft.PairStatus)) {
+func (h *hosts) show(describe func(*overview.GuestStatus, *overview.PairStatus)) {
 	h.l.Lock()
 	defer h.l.Unlock()
 	h.describe = describe
@@ -58,8 +59,8 @@ func (h *hosts) show(describe func(*ft.GuestStatus, *ft.PairStatus)) {
 }
 
 // startAfter makes each guest that is a key start after the guest that is its value.
-func startAfter(first map[string]string) func(*ft.GuestStatus, *ft.PairStatus) {
-	return func(g *ft.GuestStatus, p *ft.PairStatus) {
+func startAfter(first map[string]string) func(*overview.GuestStatus, *overview.PairStatus) {
+	return func(g *overview.GuestStatus, p *overview.PairStatus) {
 		if other := first[g.Name]; other != "" {
 			p.Protection.Start.After = []string{other}
 		}
@@ -84,7 +85,7 @@ func (h *hosts) order(ctx context.Context, r wire.PowerRequest) (wire.PowerRespo
 	h.l.Lock()
 	defer h.l.Unlock()
 	g := h.l.Guest(r.Pair)
-	if g.State == ft.ServiceDown {
+	if g.State == overview.ServiceDown {
 		return wire.PowerResponse{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseNoPrimaryHost, Text: g.Name + " last ran on a lost host"}
 	}
 	if api.IsDryRun(ctx) {
@@ -94,9 +95,9 @@ func (h *hosts) order(ctx context.Context, r wire.PowerRequest) (wire.PowerRespo
 		h.refusals[g.Name] = refusals[1:]
 		return wire.PowerResponse{}, refusals[0]
 	}
-	want := ft.ServiceOff
+	want := overview.ServiceOff
 	if r.Do == wire.PowerStart {
-		want = ft.ServiceRunning
+		want = overview.ServiceRunning
 	}
 	response := wire.PowerResponse{Pair: g.Name, Host: g.Host, Changed: g.State != want}
 	if abort := h.abort[g.Name]; abort != nil && r.Do == wire.PowerDestroy {

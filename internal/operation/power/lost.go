@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -36,7 +37,7 @@ type Takeover struct {
 
 // LostPrimaries returns the pairs whose primaries are lost, each with the leader's assessment of a failover with the options in
 // request. If target is not empty, only primaries on that host or in that fault domain are included.
-func LostPrimaries(ctx context.Context, l Leader, s ft.Status, target string, request wire.FailoverRequest) ([]Takeover, error) {
+func LostPrimaries(ctx context.Context, l Leader, s overview.Status, target string, request wire.FailoverRequest) ([]Takeover, error) {
 	all := lostPrimaries(s)
 	if target != "" {
 		snapshot, err := l.Snapshot(ctx) // Only the snapshot has the fault domains.
@@ -91,14 +92,14 @@ func isUnderWayOrDone(record ft.FailoverRecord) bool {
 }
 
 // lostPrimaries returns the pairs whose primaries are lost according to the status. A pair may appear twice.
-func lostPrimaries(s ft.Status) (all []Takeover) {
+func lostPrimaries(s overview.Status) (all []Takeover) {
 	for _, a := range s.Alarms { // Alarms name the pairs that the leader would fail over.
 		if a.Code == ft.AlarmFailover && a.Pair != "" {
 			all = append(all, Takeover{Pair: a.Pair, From: a.Host})
 		}
 	}
 	for _, p := range s.Pairs { // This also finds the pairs that have to wait, or that cannot be failed over.
-		if (p.Lost == ft.LostPrimary || p.Lost == ft.LostBoth) && p.Primary != nil {
+		if (p.Lost == overview.LostPrimary || p.Lost == overview.LostBoth) && p.Primary != nil {
 			all = append(all, Takeover{Pair: p.Name, From: p.Primary.Host})
 		}
 	}
@@ -120,7 +121,7 @@ func whyNoFailover(v wire.FailoverView, r wire.FailoverRequest) string {
 }
 
 // FailoverOfAll returns the goal that fails over each pair whose SkipReason is empty, the most important one first.
-func FailoverOfAll(s ft.Status, all []Takeover, force bool) *Failover {
+func FailoverOfAll(s overview.Status, all []Takeover, force bool) *Failover {
 	goal := &Failover{Several: true, Force: force}
 	due := Accepted(all)
 	for _, t := range due {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/operationtest"
@@ -30,13 +31,13 @@ func wantResult(t *testing.T, result wire.OperationStatus, guest, want string) {
 func TestDisturbedStartsAndStops(t *testing.T) {
 	tests := []struct {
 		do       wire.PowerAction
-		from, to ft.Service
+		from, to overview.Service
 		guests   []string
 	}{
-		{wire.PowerStart, ft.ServiceOff, ft.ServiceRunning, []string{"web"}},
-		{wire.PowerStart, ft.ServiceOff, ft.ServiceRunning, []string{"db", "mail", "web"}},
-		{wire.PowerShutdown, ft.ServiceRunning, ft.ServiceOff, []string{"web"}},
-		{wire.PowerShutdown, ft.ServiceRunning, ft.ServiceOff, []string{"db", "mail", "web"}},
+		{wire.PowerStart, overview.ServiceOff, overview.ServiceRunning, []string{"web"}},
+		{wire.PowerStart, overview.ServiceOff, overview.ServiceRunning, []string{"db", "mail", "web"}},
+		{wire.PowerShutdown, overview.ServiceRunning, overview.ServiceOff, []string{"web"}},
+		{wire.PowerShutdown, overview.ServiceRunning, overview.ServiceOff, []string{"db", "mail", "web"}},
 	}
 	for _, test := range tests {
 		t.Run(fmt.Sprint(test.do, test.guests), func(t *testing.T) {
@@ -51,7 +52,7 @@ func TestDisturbedStartsAndStops(t *testing.T) {
 				},
 				Check: func(t *testing.T, l *operationtest.Leader, result wire.OperationStatus) {
 					for _, g := range l.Guests {
-						wantResult(t, result, g.Name, map[ft.Service]string{ft.ServiceOff: " off on host-a", ft.ServiceRunning: " run"}[g.State])
+						wantResult(t, result, g.Name, map[overview.Service]string{overview.ServiceOff: " off on host-a", overview.ServiceRunning: " run"}[g.State])
 					}
 				},
 			})
@@ -61,7 +62,7 @@ func TestDisturbedStartsAndStops(t *testing.T) {
 
 func TestADisturbedRebootIsNeverRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHosts(ft.ServiceRunning, "web")
+		h := newHosts(overview.ServiceRunning, "web")
 		o := operationtest.Submit(t, h.l, h.goal(wire.PowerReboot, "web"))
 		time.Sleep(rebootTakes / 2)
 		o.ChangeLeader()
@@ -76,7 +77,7 @@ func TestADisturbedRebootIsNeverRepeated(t *testing.T) {
 
 func TestANewLeaderSendsARebootThatWasOnlyRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHosts(ft.ServiceRunning, "web")
+		h := newHosts(overview.ServiceRunning, "web")
 		h.refusals["web"] = []error{&ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: "not yet"}}
 		o := operationtest.Submit(t, h.l, h.goal(wire.PowerReboot, "web"))
 		synctest.Wait()
@@ -92,33 +93,37 @@ func TestTheResultOfARequest(t *testing.T) {
 	tests := []struct {
 		name     string
 		do       wire.PowerAction
-		from     ft.Service
+		from     overview.Service
 		refusal  error
 		isDeaf   bool
-		describe func(*ft.GuestStatus, *ft.PairStatus) // It applies from the request on.
+		describe func(*overview.GuestStatus, *overview.PairStatus) // It applies from the request on.
 		want     string
 		atLeast  time.Duration
 	}{
-		{name: "a refusal that passes", do: wire.PowerShutdown, from: ft.ServiceRunning, refusal: catchingUp, want: "web is off on host-a"},
-		{name: "a refused reboot", do: wire.PowerReboot, from: ft.ServiceRunning, refusal: catchingUp, want: "web was asked to reboot"},
-		{name: "an ignored shutdown", do: wire.PowerShutdown, from: ft.ServiceRunning, isDeaf: true, want: "web is still running on host-a after 3m0s"},
-		{name: "a start that was undone", do: wire.PowerStart, from: ft.ServiceOff, isDeaf: true, want: "web was stopped again"},
+		{name: "a refusal that passes", do: wire.PowerShutdown, from: overview.ServiceRunning, refusal: catchingUp, want: "web is off on host-a"},
+		{name: "a refused reboot", do: wire.PowerReboot, from: overview.ServiceRunning, refusal: catchingUp, want: "web was asked to reboot"},
+		{name: "an ignored shutdown", do: wire.PowerShutdown, from: overview.ServiceRunning, isDeaf: true, want: "web is still running on host-a after 3m0s"},
+		{name: "a start that was undone", do: wire.PowerStart, from: overview.ServiceOff, isDeaf: true, want: "web was stopped again"},
 		{
-			name: "a replica takes over", do: wire.PowerStart, from: ft.ServiceOff, want: "web runs on host-b",
-			refusal:  &ft.Fault{Code: ft.FaultFailed, Cause: ft.CauseCannotStart},
-			describe: func(g *ft.GuestStatus, _ *ft.PairStatus) { g.Host, g.State = "host-b", ft.ServiceRunning },
+			name: "a replica takes over", do: wire.PowerStart, from: overview.ServiceOff, want: "web runs on host-b",
+			refusal: &ft.Fault{Code: ft.FaultFailed, Cause: ft.CauseCannotStart},
+			describe: func(g *overview.GuestStatus, _ *overview.PairStatus) {
+				g.Host, g.State = "host-b", overview.ServiceRunning
+			},
 		},
 		{
-			name: "no host starts it", do: wire.PowerStart, from: ft.ServiceOff, isDeaf: true, want: "web is not running, because its disk is missing",
-			describe: func(g *ft.GuestStatus, _ *ft.PairStatus) { g.StartError, g.Reason = "no disk", "its disk is missing" },
+			name: "no host starts it", do: wire.PowerStart, from: overview.ServiceOff, isDeaf: true, want: "web is not running, because its disk is missing",
+			describe: func(g *overview.GuestStatus, _ *overview.PairStatus) {
+				g.StartError, g.Reason = "no disk", "its disk is missing"
+			},
 		},
 		{
-			name: "it waits for its replicas", do: wire.PowerStart, from: ft.ServiceOff, want: "web runs on host-a", atLeast: 2 * time.Minute,
-			describe: func(_ *ft.GuestStatus, p *ft.PairStatus) { p.Protection.State = ft.ProtectionUnknown },
+			name: "it waits for its replicas", do: wire.PowerStart, from: overview.ServiceOff, want: "web runs on host-a", atLeast: 2 * time.Minute,
+			describe: func(_ *overview.GuestStatus, p *overview.PairStatus) { p.Protection.State = ft.ProtectionUnknown },
 		},
 		{
-			name: "it is unprotected", do: wire.PowerShutdown, from: ft.ServiceRunning, isDeaf: true, want: "web was unprotected or deleted",
-			describe: func(g *ft.GuestStatus, p *ft.PairStatus) { g.Pair, p.Name = "", "other" },
+			name: "it is unprotected", do: wire.PowerShutdown, from: overview.ServiceRunning, isDeaf: true, want: "web was unprotected or deleted",
+			describe: func(g *overview.GuestStatus, p *overview.PairStatus) { g.Pair, p.Name = "", "other" },
 		},
 	}
 	for _, test := range tests {
@@ -143,7 +148,7 @@ func TestTheResultOfARequest(t *testing.T) {
 
 func TestGuestsStopSideBySideAndFailAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, began := newHosts(ft.ServiceRunning, "db", "mail", "web"), time.Now()
+		h, began := newHosts(overview.ServiceRunning, "db", "mail", "web"), time.Now()
 		h.refusals["db"] = []error{&ft.Fault{Code: ft.FaultRefused, Text: "db is being rolled back"}}
 		h.refusals["mail"] = []error{&ft.Fault{Code: ft.FaultUnavailable, Text: "no leader"}}
 		result := operationtest.Submit(t, h.l, h.goal(wire.PowerShutdown, "db", "mail", "web")).AwaitEnd()
@@ -158,7 +163,7 @@ func TestGuestsStopSideBySideAndFailAlone(t *testing.T) {
 
 func TestAPowerOffTakesOverFromAnIgnoredShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, began := newHosts(ft.ServiceRunning, "web"), time.Now()
+		h, began := newHosts(overview.ServiceRunning, "web"), time.Now()
 		h.deaf["web"] = true
 		shutdown := operationtest.Submit(t, h.l, h.goal(wire.PowerShutdown, "web"))
 		synctest.Wait()
@@ -172,7 +177,7 @@ func TestAPowerOffTakesOverFromAnIgnoredShutdown(t *testing.T) {
 
 func TestANewLeaderLeavesAFinishedGuestAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHosts(ft.ServiceRunning, "db", "web")
+		h := newHosts(overview.ServiceRunning, "db", "web")
 		h.show(startAfter(map[string]string{"web": "db"}))
 		h.deaf["db"] = true
 		o := operationtest.Submit(t, h.l, h.goal(wire.PowerShutdown, "web", "db"))
@@ -188,7 +193,7 @@ func TestANewLeaderLeavesAFinishedGuestAlone(t *testing.T) {
 
 func TestAGuestThatANewerRequestHasTakenIsLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHosts(ft.ServiceRunning, "db", "web")
+		h := newHosts(overview.ServiceRunning, "db", "web")
 		h.show(startAfter(map[string]string{"web": "db"}))
 		o := operationtest.Submit(t, h.l, h.goal(wire.PowerShutdown, "web", "db"))
 		synctest.Wait()
@@ -204,17 +209,17 @@ func TestAGuestThatANewerRequestHasTakenIsLeftAlone(t *testing.T) {
 func TestWhatDelaysAStart(t *testing.T) {
 	tests := []struct {
 		name, guest string
-		change      func(*ft.GuestStatus)
+		change      func(*overview.GuestStatus)
 	}{
-		{"its predecessor is booting", "db", func(g *ft.GuestStatus) { g.Booting = true }},
-		{"its predecessor is expected", "db", func(g *ft.GuestStatus) { g.Expected = true }},
-		{"it is still shutting down", "web", func(g *ft.GuestStatus) { g.StoppedWithAll, g.State = true, ft.ServiceRunning }},
+		{"its predecessor is booting", "db", func(g *overview.GuestStatus) { g.Booting = true }},
+		{"its predecessor is expected", "db", func(g *overview.GuestStatus) { g.Expected = true }},
+		{"it is still shutting down", "web", func(g *overview.GuestStatus) { g.StoppedWithAll, g.State = true, overview.ServiceRunning }},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h, order := newHosts(ft.ServiceOff, "db", "mail", "web"), startAfter(map[string]string{"web": "db"})
-				h.show(func(g *ft.GuestStatus, p *ft.PairStatus) {
+				h, order := newHosts(overview.ServiceOff, "db", "mail", "web"), startAfter(map[string]string{"web": "db"})
+				h.show(func(g *overview.GuestStatus, p *overview.PairStatus) {
 					if order(g, p); g.Name == test.guest {
 						test.change(g)
 					}
@@ -235,8 +240,8 @@ func TestWhatDelaysAStart(t *testing.T) {
 
 func TestAStartWaitsOnlyUntilTheAfterTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHosts(ft.ServiceOff, "db", "mail", "web")
-		h.show(func(g *ft.GuestStatus, p *ft.PairStatus) {
+		h := newHosts(overview.ServiceOff, "db", "mail", "web")
+		h.show(func(g *overview.GuestStatus, p *overview.PairStatus) {
 			startAfter(map[string]string{"web": "db"})(g, p)
 			g.Expected = g.Name == "db"
 		})
@@ -246,7 +251,7 @@ func TestAStartWaitsOnlyUntilTheAfterTimeout(t *testing.T) {
 
 func TestAStartOnALostHostIsAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHosts(ft.ServiceDown, "web")
+		h := newHosts(overview.ServiceDown, "web")
 		goal := h.goal(wire.PowerStart, "web")
 		if _, err := operationtest.TrySubmit(t, h.l, goal); ft.CauseOf(err) != ft.CauseNoPrimaryHost {
 			t.Errorf("got %v, want a refusal", err)

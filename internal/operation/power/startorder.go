@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 )
 
@@ -31,7 +32,7 @@ type startOrder struct {
 // choice is the result of one pass through the turns.
 type choice struct {
 	*Power
-	status ft.Status
+	status overview.Status
 	guests operation.GuestIndex
 	// ready has the guests that start now. It is empty if all must wait.
 	ready     []*member
@@ -42,7 +43,7 @@ type choice struct {
 }
 
 // chooseStarts returns the guests of the first turn that can start now. turns must not be empty.
-func (g *Power) chooseStarts(s ft.Status, turns [][]*member) *choice {
+func (g *Power) chooseStarts(s overview.Status, turns [][]*member) *choice {
 	c := &choice{Power: g, status: s, guests: operation.IndexGuests(s), postponed: map[string]bool{}}
 	for i := 0; i < len(turns) && len(c.ready) == 0; i++ {
 		for _, m := range turns[i] {
@@ -83,7 +84,7 @@ func (c *choice) mustPostpone(m *member) bool {
 
 // unstartedPredecessor returns the pair of a guest that must start before m and has not started yet, or an empty string.
 func (c *choice) unstartedPredecessor(m *member) string {
-	if c.guests.Of(m.pair.Name).State == ft.ServiceRunning {
+	if c.guests.Of(m.pair.Name).State == overview.ServiceRunning {
 		return ""
 	}
 	for _, other := range startOrderOf(m.pair).After {
@@ -95,7 +96,7 @@ func (c *choice) unstartedPredecessor(m *member) string {
 }
 
 func (c *choice) isMissing(host ft.HostID) bool {
-	return !slices.ContainsFunc(c.status.Hosts, func(h ft.HostStatus) bool { return h.Name == host && h.State == ft.StateAlive })
+	return !slices.ContainsFunc(c.status.Hosts, func(h overview.HostStatus) bool { return h.Name == host && h.State == ft.StateAlive })
 }
 
 // waitsForBoot reports whether a guest that is ready starts after one that is still booting.
@@ -160,9 +161,9 @@ func (g *Power) awaitTurn(ctx context.Context, r *operation.Run) error {
 
 // isShuttingDown reports whether ftctl start --all finds a guest still running that ftctl stop --all has asked to shut down. A request
 // to start that guest would succeed without any effect, and the guest would stay off when its shutdown ends.
-func (g *Power) isShuttingDown(guest *ft.GuestStatus) bool {
+func (g *Power) isShuttingDown(guest *overview.GuestStatus) bool {
 	isStartOfAll := g.All && g.isStart()
-	return isStartOfAll && guest.StoppedWithAll && guest.State == ft.ServiceRunning
+	return isStartOfAll && guest.StoppedWithAll && guest.State == overview.ServiceRunning
 }
 
 func stillShuttingDown(name string) error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
 )
@@ -17,10 +18,10 @@ const surviveTimeout = 30 * time.Second
 // Survive handles the loss of one of two hosts, in the caller's process. It fails over every pair that has its secondary on survivor, and
 // waits until the guests run there. It never forces a failover. It returns the pairs that were not failed over, each with the reason in
 // SkipReason. read returns the status.
-func Survive(ctx context.Context, l Leader, read func(context.Context) (ft.Status, error), survivor, lost ft.HostID) (left []Takeover, _ error) {
+func Survive(ctx context.Context, l Leader, read func(context.Context) (overview.Status, error), survivor, lost ft.HostID) (left []Takeover, _ error) {
 	author := ft.AuditInfo{Reason: string(lost) + " is off"}
 	var readErr error
-	waiter := operation.Local(func(ctx context.Context) (s ft.Status, _ error) {
+	waiter := operation.Local(func(ctx context.Context) (s overview.Status, _ error) {
 		s, readErr = read(ctx)
 		return s, nil
 	}, operation.Running, author, operation.Discard)
@@ -48,8 +49,8 @@ func Survive(ctx context.Context, l Leader, read func(context.Context) (ft.Statu
 }
 
 // failoverTo returns the goal for the pairs that have a replica on survivor, and whose primary is missing or on lost.
-func failoverTo(s ft.Status, survivor, lost ft.HostID) *Failover {
-	var pairs []ft.PairStatus
+func failoverTo(s overview.Status, survivor, lost ft.HostID) *Failover {
+	var pairs []overview.PairStatus
 	for _, p := range s.Pairs {
 		if summary.SetOf(&p).On(survivor) && (p.Primary == nil || p.Primary.Host == lost) {
 			pairs = append(pairs, p)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -14,8 +15,8 @@ import (
 // member is one guest of a Power, and what has been done for it.
 type member struct {
 	operation.Guest
-	name string        // name is the guest's name when the run began.
-	pair ft.PairStatus // pair is zero if the guest was not found, or is not protected. err then says so.
+	name string              // name is the guest's name when the run began.
+	pair overview.PairStatus // pair is zero if the guest was not found, or is not protected. err then says so.
 	// response and err are those of the last request, and the guest's result once hasEnded is true.
 	response wire.PowerResponse
 	err      error
@@ -28,7 +29,7 @@ type member struct {
 
 // arrange finds the guests that the operation still claims, and sets the turns. It fails only for a single guest.
 func (g *Power) arrange(s *operation.State) error {
-	var pairs []ft.PairStatus
+	var pairs []overview.PairStatus
 	var missing []*member
 	members := map[string]*member{}
 	findPair, begun := s.PairFinder(), setOf(s.Saved.Begun)
@@ -63,12 +64,12 @@ func (g *Power) arrange(s *operation.State) error {
 
 // Turns divides guests into turns. The turns are in start order, or in reverse order for a stop. All guests of a turn have the same
 // priority, and none of them is configured to start after another, not even indirectly through a guest that is not in pairs.
-func Turns(s ft.Status, pairs []ft.PairStatus, do wire.PowerAction) (turns [][]ft.PairStatus) {
+func Turns(s overview.Status, pairs []overview.PairStatus, do wire.PowerAction) (turns [][]overview.PairStatus) {
 	if len(pairs) == 1 {
-		return [][]ft.PairStatus{pairs}
+		return [][]overview.PairStatus{pairs}
 	}
 	orders := ft.StartOrders{}
-	chosen := map[string]ft.PairStatus{}
+	chosen := map[string]overview.PairStatus{}
 	for _, p := range s.Pairs {
 		orders[p.Name] = startOrderOf(p)
 	}
@@ -91,7 +92,7 @@ func Turns(s ft.Status, pairs []ft.PairStatus, do wire.PowerAction) (turns [][]f
 	return turns
 }
 
-func startOrderOf(p ft.PairStatus) ft.StartOrder {
+func startOrderOf(p overview.PairStatus) ft.StartOrder {
 	if p.Protection == nil {
 		return ft.StartOrder{}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -55,7 +56,7 @@ func warnOfStarts(ctx context.Context, l operation.Snapshots, log operation.Log,
 
 // WarnOfRecoveryInstance reports whether an archive has a recovery instance with newer data than the guest of a pair, and warns of it.
 // The guest could run twice if it is started. A command calls this even if the start is refused.
-func WarnOfRecoveryInstance(warn func(format string, args ...any), s ft.Status, pair string) bool {
+func WarnOfRecoveryInstance(warn func(format string, args ...any), s overview.Status, pair string) bool {
 	for _, archive := range s.Archives {
 		for _, instance := range archive.RecoveryInstances {
 			// Rivalled means that the original has run in the cluster since the recovery instance was started.

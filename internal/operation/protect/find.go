@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 )
 
@@ -19,7 +20,7 @@ type finder struct {
 
 // find is State.Find, but has the plan repeated until the status agrees with the ledger. Otherwise an unprotect that directly follows a
 // protect would find nothing to do, and leave the guest protected.
-func (f *finder) find(s *operation.State, g operation.Guest) (ft.GuestStatus, *ft.PairStatus, error) {
+func (f *finder) find(s *operation.State, g operation.Guest) (overview.GuestStatus, *overview.PairStatus, error) {
 	found, p, err := s.Find(g)
 	showsProtection := p != nil && p.Protection != nil
 	if err != nil || s.WantsProtection == nil || showsProtection == s.WantsProtection(found.UUID) {

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -21,8 +22,8 @@ type guestPlan struct {
 	state  *operation.State
 	effect *operation.Effect
 
-	request wire.ProtectRequest // request is the goal's request for the guest as it is now.
-	pair    *ft.PairStatus      // pair is nil for a guest without protection.
+	request wire.ProtectRequest  // request is the goal's request for the guest as it is now.
+	pair    *overview.PairStatus // pair is nil for a guest without protection.
 }
 
 func (p *guestPlan) isRunning() bool { return p.state.Phase == operation.Running }
@@ -184,7 +185,7 @@ func (p *guestPlan) refuseShortfall(ctx context.Context) error {
 }
 
 func (p *guestPlan) addReplicas() {
-	pairOf := func(operation.Guest) *ft.PairStatus { return p.pair }
+	pairOf := func(operation.Guest) *overview.PairStatus { return p.pair }
 	p.add(replicas.Step([]*replicas.Guest{p.Guest}, pairOf, func(ctx context.Context, r *operation.Run) error {
 		p.Request, p.Err = p.request, nil
 		err := replicas.ArrangeOne(ctx, p.leader, r, p.Guest, p.goal.Detach)

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -213,7 +214,7 @@ func (g *Many) summarize(r *operation.Run) int {
 		if g.Result.Guests[i].State != wire.EligibilityProtected {
 			continue
 		}
-		pair := cmp.Or(pairs.Of(guest.Ref), &ft.PairStatus{Name: guest.Spec.Pair})
+		pair := cmp.Or(pairs.Of(guest.Ref), &overview.PairStatus{Name: guest.Spec.Pair})
 		protected = append(protected, pair.Name)
 		if summary.SetOf(pair).Wanted > 1 {
 			withSeveralReplicas = append(withSeveralReplicas, pair.Name)

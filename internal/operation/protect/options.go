@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -67,11 +68,11 @@ func (p *guestPlan) checkOptions(ctx context.Context, needsRequest bool) (o opti
 }
 
 // isDown reports whether a protected guest cannot get a replica now, because it does not run and is not merely shut off. p may be nil.
-func isDown(p *ft.PairStatus) bool {
-	return p == nil || p.MovablePrimary() == nil || p.Stopped == ft.ServiceDown
+func isDown(p *overview.PairStatus) bool {
+	return p == nil || p.MovablePrimary() == nil || p.Stopped == overview.ServiceDown
 }
 
-func hasStartOrder(p *ft.PairStatus, order ft.StartOrder) bool {
+func hasStartOrder(p *overview.PairStatus, order ft.StartOrder) bool {
 	if p == nil || p.Protection == nil {
 		return false
 	}

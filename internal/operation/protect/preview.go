@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -144,7 +145,7 @@ func (p *guestPlan) previewPlace(ctx context.Context) {
 }
 
 // previewCount describes another number of replicas for a guest that is protected.
-func (p *guestPlan) previewCount(ctx context.Context, pair *ft.PairStatus) {
+func (p *guestPlan) previewCount(ctx context.Context, pair *overview.PairStatus) {
 	preview, set := &p.goal.Preview, summary.SetOf(pair)
 	count := cmp.Or(p.Spec.Count, set.Wanted)
 	change := phrase.Count(count, "replica")
@@ -172,7 +173,7 @@ func (p *guestPlan) previewCount(ctx context.Context, pair *ft.PairStatus) {
 }
 
 // noteOverwrites warns that a new replica may overwrite an old copy of the guest that a host has kept. pair may be nil.
-func (p *guestPlan) noteOverwrites(pair *ft.PairStatus) {
+func (p *guestPlan) noteOverwrites(pair *overview.PairStatus) {
 	missing := replicas.Wanted(&p.state.Status, pair, ft.MechanismMirror, p.Spec.Count) - len(summary.SetOf(pair).InSync())
 	to := p.request.To
 	if missing > 1 { // --to determines only one of the hosts, so any host may get a replica.
@@ -201,12 +202,12 @@ func (p *guestPlan) noteTooFewAllowedHosts(count int) {
 }
 
 // noteVotersAhead is like notes.Voters, for a guest on host whose replicas have not been placed yet.
-func noteVotersAhead(log operation.Log, s *ft.Status, guest string, host ft.HostID) {
+func noteVotersAhead(log operation.Log, s *overview.Status, guest string, host ft.HostID) {
 	if s.Failover == nil {
 		return
 	}
 	isNeeded := func(voter ft.HostID) bool {
-		_, tooMany := ft.VotersLost(s.Failover.Voters, s.HostsByName(), func(h ft.HostID) bool { return h == host || h == voter })
+		_, tooMany := overview.VotersLost(s.Failover.Voters, s.HostsByName(), func(h ft.HostID) bool { return h == host || h == voter })
 		return tooMany
 	}
 	if slices.ContainsFunc(s.Failover.Voters, isNeeded) {

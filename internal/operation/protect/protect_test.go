@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/client"
@@ -20,7 +21,7 @@ import (
 )
 
 func ordinary(name string) *operationtest.Guest {
-	return &operationtest.Guest{Name: name, Host: "host-a", State: ft.ServiceRunning}
+	return &operationtest.Guest{Name: name, Host: "host-a", State: overview.ServiceRunning}
 }
 
 func newLeader(guests ...*operationtest.Guest) (*operationtest.Leader, *operationtest.Protections, operation.Scope) {

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -31,7 +32,7 @@ const (
 type Removal struct {
 	Guest operation.Guest
 	// Pair is the guest's pair before the removal. It needs only a name.
-	Pair ft.PairStatus
+	Pair overview.PairStatus
 	// Detach does not wait for the guest's host.
 	Detach bool
 	// OnEnd gets the error of the removal, or nil. It returns that error, or nil if the operation is to continue.
@@ -143,15 +144,15 @@ func (m *Removal) String() string {
 }
 
 // StoppedState returns the state of a guest that is not running, such as "off". It returns an empty string for a running guest.
-func StoppedState(p ft.PairStatus) string {
+func StoppedState(p overview.PairStatus) string {
 	if p.Stopped == "" && p.Primary == nil {
-		return string(ft.ServiceOff)
+		return string(overview.ServiceOff)
 	}
 	return string(p.Stopped)
 }
 
 // DescribeDeletion describes what is deleted when a guest's protection ends.
-func DescribeDeletion(p ft.PairStatus) string {
+func DescribeDeletion(p overview.PairStatus) string {
 	switch {
 	case len(p.Secondaries) == 0:
 		return fmt.Sprintf("the protection of %s, and any outdated replica with its disks", p.Called())
@@ -166,7 +167,7 @@ func DescribeDeletion(p ft.PairStatus) string {
 }
 
 // NoteRemovals tells the operator what remains, and what stops working, when the protection of some guests ends.
-func NoteRemovals(ctx context.Context, l operation.Snapshots, log operation.Log, s *ft.Status, pairs ...ft.PairStatus) {
+func NoteRemovals(ctx context.Context, l operation.Snapshots, log operation.Log, s *overview.Status, pairs ...overview.PairStatus) {
 	guests := operation.IndexGuests(*s)
 	for _, p := range pairs {
 		notes.Removal(log, p, ft.Move{})
@@ -175,7 +176,7 @@ func NoteRemovals(ctx context.Context, l operation.Snapshots, log operation.Log,
 	noteUnreachable(ctx, l, log, s, pairs)
 }
 
-func noteEndOfBackups(log operation.Log, name string, guest *ft.GuestStatus) {
+func noteEndOfBackups(log operation.Log, name string, guest *overview.GuestStatus) {
 	for _, archived := range guest.Archived {
 		note := fmt.Sprintf("it will no longer be backed up to the archive %s", archived.Archive)
 		if archived.Points > 0 {
@@ -186,7 +187,7 @@ func noteEndOfBackups(log operation.Log, name string, guest *ft.GuestStatus) {
 }
 
 // noteUnreachable tells the operator which replicas of the pairs cannot be deleted now, because their hosts are unreachable.
-func noteUnreachable(ctx context.Context, l operation.Snapshots, log operation.Log, s *ft.Status, pairs []ft.PairStatus) {
+func noteUnreachable(ctx context.Context, l operation.Snapshots, log operation.Log, s *overview.Status, pairs []overview.PairStatus) {
 	isUnreachable := map[ft.HostID]bool{}
 	for i := range s.Hosts {
 		if s.Hosts[i].State != ft.StateAlive {

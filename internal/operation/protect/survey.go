@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -19,7 +20,7 @@ import (
 // Survey finds the guests that ftctl protect --all protects. Call Find first, and then Goal.
 type Survey struct {
 	Leader Leader
-	Status *ft.Status
+	Status *overview.Status
 	Log    operation.Log
 	// Request is the template for each guest's request, without the guest's name and host.
 	Request wire.ProtectRequest
@@ -79,7 +80,7 @@ func (v *Survey) Find(ctx context.Context, target string) (err error) {
 			notes.NewReplica(v.Log, *v.Status, g.Guest, g.To)
 		}
 	}
-	if slices.ContainsFunc(v.Status.Pairs, func(pair ft.PairStatus) bool { return v.needsCountChange(&pair) }) {
+	if slices.ContainsFunc(v.Status.Pairs, func(pair overview.PairStatus) bool { return v.needsCountChange(&pair) }) {
 		return v.addCountChanges(ctx, target)
 	}
 	return nil
@@ -189,7 +190,7 @@ func (v *Survey) addCountChanges(ctx context.Context, target string) error {
 
 // needsCountChange reports whether a pair is a running mirrored guest whose number of replicas differs from the desired one. pair may
 // be nil.
-func (v *Survey) needsCountChange(pair *ft.PairStatus) bool {
+func (v *Survey) needsCountChange(pair *overview.PairStatus) bool {
 	if pair == nil || !pair.Mechanism.Has(ft.DiskReplica) {
 		return false
 	}

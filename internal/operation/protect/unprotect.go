@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -30,8 +30,8 @@ type Unprotect struct {
 
 // UnprotectResult is the result of an Unprotect.
 type UnprotectResult struct {
-	Remaining []ft.PairStatus `json:"remaining"` // Remaining has those of several guests that are still protected.
-	Exempted  bool            `json:"exempted"`  // Exempted is true if a guest without protection was exempted.
+	Remaining []overview.PairStatus `json:"remaining"` // Remaining has those of several guests that are still protected.
+	Exempted  bool                  `json:"exempted"`  // Exempted is true if a guest without protection was exempted.
 }
 
 func (g *Unprotect) String() string { return "unprotect " + g.Names() }
@@ -96,7 +96,7 @@ func (g *Unprotect) addStep(ctx context.Context, l Leader, s *operation.State, m
 	case err != nil:
 		return err
 	case p == nil && m.Guest.Pair != "" && s.Phase == operation.Running: // An earlier run has ended the protection.
-		m.Pair, g.Checked = ft.PairStatus{}, wire.Unprotected{Host: found.Host}
+		m.Pair, g.Checked = overview.PairStatus{}, wire.Unprotected{Host: found.Host}
 		return nil
 	case p == nil:
 		return g.addExemption(ctx, l, s, m, found, e)
@@ -110,7 +110,7 @@ func (g *Unprotect) addStep(ctx context.Context, l Leader, s *operation.State, m
 }
 
 // addExemption adds the step that keeps a standing rule from protecting a guest that has no protection yet.
-func (g *Unprotect) addExemption(ctx context.Context, l Leader, s *operation.State, m *Removal, guest ft.GuestStatus, e *operation.Effect) error {
+func (g *Unprotect) addExemption(ctx context.Context, l Leader, s *operation.State, m *Removal, guest overview.GuestStatus, e *operation.Effect) error {
 	if guest.Rule == nil {
 		return nil
 	}
@@ -133,7 +133,7 @@ func (g *Unprotect) addExemption(ctx context.Context, l Leader, s *operation.Sta
 }
 
 func (g *Unprotect) preview(ctx context.Context, l Leader, s *operation.State, e *operation.Effect) {
-	var pairs []ft.PairStatus
+	var pairs []overview.PairStatus
 	for _, m := range g.removals {
 		if m.Pair.Name != "" {
 			pairs = append(pairs, m.Pair)
@@ -180,7 +180,7 @@ func (g *Unprotect) listRemaining(s *operation.State) {
 	if !g.Several || s.Phase != operation.Running {
 		return
 	}
-	g.Result.Remaining = []ft.PairStatus{}
+	g.Result.Remaining = []overview.PairStatus{}
 	for _, m := range g.removals {
 		isComplete := m.Response != nil && (m.Response.HostAway || m.Response.Unfinished == "")
 		if m.Pair.Name != "" && !isComplete {

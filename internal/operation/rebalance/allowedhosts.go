@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -18,9 +19,9 @@ import (
 
 // RoutesToAllowedHosts returns the switchovers that take guests to allowed hosts after a plan. A guest that has no replica on such a
 // host by then gets no route, and the plan says why.
-func RoutesToAllowedHosts(s ft.Status, plan ft.Plan) (routes []planner.Route) {
+func RoutesToAllowedHosts(s overview.Status, plan ft.Plan) (routes []planner.Route) {
 	for _, p := range s.Pairs {
-		if !isOutside(p) || p.Stopped == ft.ServiceDown || p.Stopped == ft.ServicePaused {
+		if !isOutside(p) || p.Stopped == overview.ServiceDown || p.Stopped == overview.ServicePaused {
 			continue
 		}
 		if to := destinationAfter(s, plan, p); to != "" && !operation.IsClosed(s, to) {
@@ -30,13 +31,13 @@ func RoutesToAllowedHosts(s ft.Status, plan ft.Plan) (routes []planner.Route) {
 	return routes
 }
 
-func isOutside(p ft.PairStatus) bool {
+func isOutside(p overview.PairStatus) bool {
 	at := p.MovablePrimary()
 	return at != nil && p.Disallows(at.Host)
 }
 
 // destinationAfter returns the best allowed host that has a guest's replica after a plan, or an empty string.
-func destinationAfter(s ft.Status, plan ft.Plan, p ft.PairStatus) ft.HostID {
+func destinationAfter(s overview.Status, plan ft.Plan, p overview.PairStatus) ft.HostID {
 	to := operation.FirstReplica(operation.WithBestDestination(s, p))
 	if p.Disallows(to) {
 		to = ""
@@ -50,16 +51,16 @@ func destinationAfter(s ft.Status, plan ft.Plan, p ft.PairStatus) ft.HostID {
 }
 
 // notePausedOutside names the guests that stay on hosts that are not allowed, because a switchover would unpause them.
-func notePausedOutside(log operation.Log, s ft.Status) {
+func notePausedOutside(log operation.Log, s overview.Status) {
 	for _, p := range s.Pairs {
-		if isOutside(p) && p.Stopped == ft.ServicePaused {
+		if isOutside(p) && p.Stopped == overview.ServicePaused {
 			log.Note(p.Called(), fmt.Sprintf("it is paused, so it stays on %s, which is not allowed; resume it, and run ftctl rebalance again", p.MovablePrimary().Host))
 		}
 	}
 }
 
 // announceRoutes shows the switchovers, and returns the guests whose addresses would stay behind.
-func (g *Rebalance) announceRoutes(s ft.Status, log operation.Log) notes.Unreachable {
+func (g *Rebalance) announceRoutes(s overview.Status, log operation.Log) notes.Unreachable {
 	var taken []planner.Route
 	pairs := s.PairsByName()
 	for _, route := range g.Routes {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/move"
@@ -51,8 +52,8 @@ func TestANewLeaderFindsTheRunOfThePlan(t *testing.T) {
 
 func TestFailedMovesPreventOnlyTheSwitchoversThatNeedThem(t *testing.T) {
 	r := operation.Local(nil, operation.Running, ft.AuditInfo{}, operation.Discard)
-	replica := []ft.InstanceStatus{{Instance: ft.Instance{Host: "host-b"}}}
-	r.Status.Pairs = []ft.PairStatus{{Name: "web", Secondaries: replica}, {Name: "db", Secondaries: replica}}
+	replica := []overview.InstanceStatus{{Instance: ft.Instance{Host: "host-b"}}}
+	r.Status.Pairs = []overview.PairStatus{{Name: "web", Secondaries: replica}, {Name: "db", Secondaries: replica}}
 	mover := &move.Mover{Moves: []*move.Move{{Route: planner.Route{Pair: "web", To: "host-c"}}, {Route: planner.Route{Pair: "db", To: "host-b"}}}}
 	goal := &Rebalance{mover: mover}
 	if goal.continueAfterFailedMoves(r, errors.New("the plan is stale")) == nil {

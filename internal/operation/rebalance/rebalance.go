@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -41,7 +42,7 @@ type Rebalance struct {
 }
 
 // New returns the goal of executing a plan, and of then making some switchovers.
-func New(s ft.Status, plan ft.Plan, routes []planner.Route) *Rebalance {
+func New(s overview.Status, plan ft.Plan, routes []planner.Route) *Rebalance {
 	g := &Rebalance{Scope: scopeOf(s, plan, routes), Routes: routes, plan: plan}
 	if len(plan.Moves) > 0 {
 		g.PlanID = plan.ID
@@ -53,7 +54,7 @@ func New(s ft.Status, plan ft.Plan, routes []planner.Route) *Rebalance {
 }
 
 // scopeOf returns the guests that a plan or a route changes.
-func scopeOf(s ft.Status, plan ft.Plan, routes []planner.Route) operation.Scope {
+func scopeOf(s overview.Status, plan ft.Plan, routes []planner.Route) operation.Scope {
 	isMoved := map[string]bool{}
 	isMigrated := map[ft.Instance]bool{}
 	for _, m := range plan.Moves {
@@ -63,8 +64,8 @@ func scopeOf(s ft.Status, plan ft.Plan, routes []planner.Route) operation.Scope 
 	for _, route := range routes {
 		isMoved[route.Pair] = true
 	}
-	pairs := slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.PairStatus) bool { return !isMoved[p.Name] })
-	unpaired := slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestStatus) bool {
+	pairs := slices.DeleteFunc(slices.Clone(s.Pairs), func(p overview.PairStatus) bool { return !isMoved[p.Name] })
+	unpaired := slices.DeleteFunc(slices.Clone(s.Guests), func(g overview.GuestStatus) bool {
 		return g.Pair != "" || !isMigrated[ft.Instance{Domain: g.Name, Host: g.Host}]
 	})
 	return operation.Scope{Guests: slices.Concat(operation.ScopeOfPairs(s, pairs...).Guests, operation.ScopeOfGuests(unpaired...).Guests)}
@@ -127,7 +128,7 @@ func (g *Rebalance) setUpMover() error {
 }
 
 // announce shows what the goal does, and returns the question for the operator.
-func (g *Rebalance) announce(ctx context.Context, l Leader, s ft.Status, log operation.Log) (question string) {
+func (g *Rebalance) announce(ctx context.Context, l Leader, s overview.Status, log operation.Log) (question string) {
 	notePausedOutside(log, s)
 	unreachable := g.announceRoutes(s, log)
 	if g.PlanID == "" && len(g.Routes) > 0 {
@@ -138,7 +139,7 @@ func (g *Rebalance) announce(ctx context.Context, l Leader, s ft.Status, log ope
 }
 
 // check returns an error if the work cannot begin now.
-func (g *Rebalance) check(ctx context.Context, l Leader, s ft.Status) error {
+func (g *Rebalance) check(ctx context.Context, l Leader, s overview.Status) error {
 	if g.PlanID == "" && len(g.Routes) == 0 {
 		return nil
 	}

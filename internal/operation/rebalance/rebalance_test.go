@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/move"
@@ -42,7 +43,7 @@ func cluster() (*operationtest.Leader, ft.Plan) {
 	return l, plan
 }
 
-func statusOf(l *operationtest.Leader) ft.Status {
+func statusOf(l *operationtest.Leader) overview.Status {
 	s, _ := l.Status(context.Background())
 	return s
 }

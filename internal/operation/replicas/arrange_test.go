@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/replicas"
@@ -53,7 +54,7 @@ func (l *scriptedLeader) UnsetPair(context.Context, string) error {
 }
 
 func localRun() *operation.Run {
-	read := func(context.Context) (ft.Status, error) { return ft.Status{}, nil }
+	read := func(context.Context) (overview.Status, error) { return overview.Status{}, nil }
 	r := operation.Local(read, operation.Running, ft.AuditInfo{}, operation.Discard)
 	r.WantsProtection = func(string) bool { return false }
 	return r

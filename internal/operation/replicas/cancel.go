@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -120,7 +121,7 @@ func (w *Work) withdraw(ctx context.Context, l Leader, r *operation.Run, guests 
 }
 
 // keptReplicas returns how many replicas a guest has when its last attempt has ended. The status may or may not list that one's replica.
-func keptReplicas(p *ft.PairStatus, last attempt, aborts bool) int {
+func keptReplicas(p *overview.PairStatus, last attempt, aborts bool) int {
 	hosts := summary.SetOf(p).Hosts()
 	if last.from != "" { // The move of a replica does not change their number.
 		return min(len(hosts), summary.SetOf(p).Wanted)
@@ -137,13 +138,13 @@ func (w *Work) awaitCopies(ctx context.Context, l Leader, r *operation.Run) erro
 	sayItContinues(r)
 	w.noticeWithdrawal(ctx, l, r)
 	var attempts map[string]attempt
-	none := func(isPending func(*Guest, *ft.PairStatus, attempt) bool) bool {
+	none := func(isPending func(*Guest, *overview.PairStatus, attempt) bool) bool {
 		pairs := PairsIn(&r.Status)
 		return !slices.ContainsFunc(w.held(&r.State), func(g *Guest) bool {
 			return !g.HasEnded && isPending(g, pairs.Of(g.Ref), attempts[pairs.nameOf(g)])
 		})
 	}
-	isUnreported := func(g *Guest, p *ft.PairStatus, last attempt) bool {
+	isUnreported := func(g *Guest, p *overview.PairStatus, last attempt) bool {
 		if p == nil {
 			return r.WantsProtection(g.Ref.UUID)
 		}
@@ -155,7 +156,7 @@ func (w *Work) awaitCopies(ctx context.Context, l Leader, r *operation.Run) erro
 	}
 	if _, err := r.AwaitWork(ctx, operation.NoLimit, func() bool {
 		attempts = latestAttempts(ctx, l, r)
-		return none(func(_ *Guest, _ *ft.PairStatus, last attempt) bool { return last.isRunning() })
+		return none(func(_ *Guest, _ *overview.PairStatus, last attempt) bool { return last.isRunning() })
 	}); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -48,7 +49,7 @@ func ReportProtected(r *operation.Run, request wire.ProtectRequest, resp wire.Pr
 }
 
 // DescribeProtected shows the notes about a guest that already has its replicas, and returns the line for its result.
-func DescribeProtected(log operation.Log, s ft.Status, request wire.ProtectRequest, resp wire.Protecting) string {
+func DescribeProtected(log operation.Log, s overview.Status, request wire.ProtectRequest, resp wire.Protecting) string {
 	notes.Failovers(log, s, resp.Pair)
 	if set := summary.SetOf(operation.PairOf(s, resp.Pair)); set.Wanted > 1 {
 		notes.Voters(log, s, resp.Pair)

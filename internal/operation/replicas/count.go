@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -37,7 +37,7 @@ func (w *Watch) awaitsCounts(waited time.Duration) (pending []*Guest, isBlocked 
 
 // NeedsCountChange reports whether a pair has to gain or lose replicas in order to have count of them. A count
 // of 0 means the number that is already configured. p may be nil.
-func NeedsCountChange(p *ft.PairStatus, count int) bool {
+func NeedsCountChange(p *overview.PairStatus, count int) bool {
 	set := summary.SetOf(p)
 	return cmp.Or(count, set.Wanted) != set.Wanted || summary.HasReplicaCount(p) && !set.Complete()
 }
@@ -60,7 +60,7 @@ func (w *Watch) updateSet(g *Guest) (isPending bool) {
 
 // openEndedWaitReason returns what a guest is waiting for before it has all its replicas, if that wait has no time limit.
 // Otherwise it returns an empty string.
-func openEndedWaitReason(s ft.Status, g *Guest) string {
+func openEndedWaitReason(s overview.Status, g *Guest) string {
 	for _, r := range g.set.All {
 		if r.Reason == reasons.BeingCompared.With(r.Host).String() || !r.InSync && operation.RunningPlan(s) != "" {
 			return r.Reason

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -19,7 +20,7 @@ import (
 // guest without protection, and count is 0 unless the request gives a number.
 
 // Wanted returns how many replicas a guest is to have.
-func Wanted(s *ft.Status, p *ft.PairStatus, kind ft.Mechanism, count int) int {
+func Wanted(s *overview.Status, p *overview.PairStatus, kind ft.Mechanism, count int) int {
 	switch {
 	case !kind.Has(ft.DiskReplica):
 		return 1
@@ -30,7 +31,7 @@ func Wanted(s *ft.Status, p *ft.PairStatus, kind ft.Mechanism, count int) int {
 }
 
 // Missing returns how many replicas must be created for a mirrored guest.
-func Missing(s *ft.Status, p *ft.PairStatus, count int) int {
+func Missing(s *overview.Status, p *overview.PairStatus, count int) int {
 	wanted := Wanted(s, p, ft.MechanismMirror, count)
 	if p == nil {
 		return wanted
@@ -39,7 +40,7 @@ func Missing(s *ft.Status, p *ft.PairStatus, count int) int {
 }
 
 // Preview returns the images of the replicas that a mirrored guest would get, and a shortfall if some of them do not fit.
-func Preview(ctx context.Context, l Leader, s *ft.Status, p *ft.PairStatus, request wire.ProtectRequest, count int) ([]ft.ReplicaImage, *wire.ReplicaShortfall) {
+func Preview(ctx context.Context, l Leader, s *overview.Status, p *overview.PairStatus, request wire.ProtectRequest, count int) ([]ft.ReplicaImage, *wire.ReplicaShortfall) {
 	request.Check = true
 	request.PreviewReplicas = Wanted(s, p, ft.MechanismMirror, count)
 	request.Start = ft.StartSpec{}
@@ -53,7 +54,7 @@ func Preview(ctx context.Context, l Leader, s *ft.Status, p *ft.PairStatus, requ
 
 // Shortfall returns why a guest would not get its second or third replica, or nil. It sends no request for a guest that needs no such
 // replica.
-func Shortfall(ctx context.Context, l Leader, s *ft.Status, p *ft.PairStatus, request wire.ProtectRequest, count int) *wire.ReplicaShortfall {
+func Shortfall(ctx context.Context, l Leader, s *overview.Status, p *overview.PairStatus, request wire.ProtectRequest, count int) *wire.ReplicaShortfall {
 	if Wanted(s, p, request.Kind, count) < 2 || Missing(s, p, count) < 1 {
 		return nil
 	}
@@ -68,7 +69,7 @@ func DescribeShortfall(guest string, shortfall *wire.ReplicaShortfall) string {
 
 // TooFewHosts returns a note about a guest that is to have more replicas than the cluster has hosts for. It returns an empty string
 // if there are enough hosts. The leader accepts such a request, because more hosts may join.
-func TooFewHosts(s ft.Status, count int) string {
+func TooFewHosts(s overview.Status, count int) string {
 	hosts := len(slices.DeleteFunc(operation.HostsOf(s), func(h ft.Host) bool { return h.Witness }))
 	if count < hosts || count == 0 {
 		return ""
@@ -77,7 +78,7 @@ func TooFewHosts(s ft.Status, count int) string {
 }
 
 // NoteShrinking tells the operator what happens to the snapshots and checkpoints in a guest's replicas if their number is reduced.
-func NoteShrinking(log operation.Log, p *ft.PairStatus) {
+func NoteShrinking(log operation.Log, p *overview.PairStatus) {
 	if p == nil || p.Protection == nil {
 		return
 	}
@@ -87,7 +88,7 @@ func NoteShrinking(log operation.Log, p *ft.PairStatus) {
 }
 
 // Surplus returns the hosts of the replicas that the leader would delete now for a request, or nil if the leader does not respond.
-func Surplus(ctx context.Context, l operation.Snapshots, p *ft.PairStatus, spec ft.ReplicaSpec) []ft.HostID {
+func Surplus(ctx context.Context, l operation.Snapshots, p *overview.PairStatus, spec ft.ReplicaSpec) []ft.HostID {
 	s, _ := l.Snapshot(ctx)
 	return planner.SurplusReplicaHosts(s, p.Protection, spec)
 }

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -185,7 +186,7 @@ func (w *Watch) refresh(ctx context.Context) error {
 
 // awaitCompared waits until the comparison of a guest's replica has finished. It returns an error if the guest or its replica
 // disappears first.
-func (w *Watch) awaitCompared(ctx context.Context, p ft.PairStatus) error {
+func (w *Watch) awaitCompared(ctx context.Context, p overview.PairStatus) error {
 	w.run.Note(p.Called(), p.Protection.Reason)
 	isLost := false
 	_, err := w.run.AwaitWork(ctx, operation.NoLimit, func() bool {

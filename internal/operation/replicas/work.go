@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -60,12 +61,12 @@ func markNew(ctx context.Context, r *operation.Run, guests []*Guest) error {
 
 // Pairs finds the pairs of many guests in a status.
 type Pairs struct {
-	byName map[string]*ft.PairStatus
+	byName map[string]*overview.PairStatus
 	byUUID map[string]string
 }
 
 // PairsIn returns the index of a status.
-func PairsIn(s *ft.Status) Pairs {
+func PairsIn(s *overview.Status) Pairs {
 	pairs := Pairs{s.PairsByName(), map[string]string{}}
 	for i := range s.Guests {
 		if g := &s.Guests[i]; g.Pair != "" && g.UUID != "" {
@@ -76,7 +77,7 @@ func PairsIn(s *ft.Status) Pairs {
 }
 
 // Of returns the pair of a goal's guest, or nil if the status shows none.
-func (p Pairs) Of(g operation.Guest) *ft.PairStatus {
+func (p Pairs) Of(g operation.Guest) *overview.PairStatus {
 	return p.byName[cmp.Or(p.byUUID[g.UUID], g.Pair)]
 }
 
@@ -86,7 +87,7 @@ func (p Pairs) nameOf(g *Guest) string {
 }
 
 // HasReplicas reports whether the status shows the guest with the requested number of replicas, all in sync. p is its pair, or nil.
-func (g *Guest) HasReplicas(s *ft.Status, p *ft.PairStatus) bool {
+func (g *Guest) HasReplicas(s *overview.Status, p *overview.PairStatus) bool {
 	if p == nil {
 		return false
 	}
@@ -135,7 +136,7 @@ func areRequested(guests []*Guest) bool {
 
 // Step returns the step that gives some guests their replicas. pairOf returns a guest's pair as it is now, or nil. do calls Arrange or
 // ArrangeOne.
-func Step(guests []*Guest, pairOf func(operation.Guest) *ft.PairStatus, do func(context.Context, *operation.Run) error) operation.Step {
+func Step(guests []*Guest, pairOf func(operation.Guest) *overview.PairStatus, do func(context.Context, *operation.Run) error) operation.Step {
 	step := operation.Step{Do: do}
 	for _, g := range guests {
 		step.Guests = append(step.Guests, g.Ref)

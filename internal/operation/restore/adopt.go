@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 )
 
@@ -146,12 +147,12 @@ func (w worker) keepStarted(ctx context.Context, m *member) error {
 		return m.progress.Halted || isAsRestored(m.guestIn(w.Status), m.progress.StaysOff)
 	})
 	state := m.guestIn(w.Status).State
-	if m.progress.Halted && state != ft.ServiceRunning {
+	if m.progress.Halted && state != overview.ServiceRunning {
 		m.progress.Stage = ft.RestoreStarting
 		return err
 	}
 	m.progress.Halted, m.progress.Error = false, ""
-	m.Request.StayOff = state == ft.ServiceOff
+	m.Request.StayOff = state == overview.ServiceOff
 	return err
 }
 
@@ -176,8 +177,8 @@ func (w worker) closeUnlessRunning(ctx context.Context, m *member) error {
 }
 
 // isAsRestored reports whether a guest is in the state in which a restore leaves it: running, or shut off if it is to stay off.
-func isAsRestored(g ft.GuestStatus, stayOff bool) bool {
-	return g.State == ft.ServiceRunning || stayOff && g.State == ft.ServiceOff
+func isAsRestored(g overview.GuestStatus, stayOff bool) bool {
+	return g.State == overview.ServiceRunning || stayOff && g.State == overview.ServiceOff
 }
 
 // recapitulate ends a batch that an earlier leader has finished, and whose results it has recorded.

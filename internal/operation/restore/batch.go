@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -34,7 +35,7 @@ type batch struct {
 type member struct {
 	Restoration
 	guest  operation.Guest
-	before ft.GuestStatus // before is the guest as it was before the batch's first request.
+	before overview.GuestStatus // before is the guest as it was before the batch's first request.
 	// progress is what the guest's host has last reported, and shown is what the operator was last told about the pending request.
 	progress, shown ft.RestoreProgress
 	// pending is the request that the host has accepted and not completed. It is zero if there is none.

@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -90,7 +91,7 @@ func (g *Cancel) check(ctx context.Context, l Leader, s *operation.State, open f
 }
 
 // checkInTime refuses to cancel a restore that its host will complete, or has completed since it was shown.
-func (g *Cancel) checkInTime(s ft.Status, shown ft.RestoreProgress) error {
+func (g *Cancel) checkInTime(s overview.Status, shown ft.RestoreProgress) error {
 	one := restorationOf(shown)
 	switch now := one.reportedIn(s); {
 	case g.Remove:

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 )
 
@@ -91,9 +92,9 @@ func (w worker) describeResult(m *member) string {
 }
 
 // describeRestored returns the result of a completed restore.
-func (one Restoration) describeRestored(s ft.Status, done ft.RestoreProgress) string {
+func (one Restoration) describeRestored(s overview.Status, done ft.RestoreProgress) string {
 	source := phrase.RestoreSource(done.Source)
-	if now := one.guestIn(s); now.State == ft.ServiceRunning { // It may have moved while it got its replicas.
+	if now := one.guestIn(s); now.State == overview.ServiceRunning { // It may have moved while it got its replicas.
 		done.Host = now.Host
 	}
 	if one.Request.StayOff {

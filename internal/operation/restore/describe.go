@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -15,7 +16,7 @@ import (
 // This file has the sentences of a preview.
 
 // describe says what the restore will do to a guest.
-func (one Restoration) describe(log operation.Log, s ft.Status, canBeUndone bool) {
+func (one Restoration) describe(log operation.Log, s overview.Status, canBeUndone bool) {
 	request, name := one.Request, one.Request.Guest
 	source := phrase.RestoreSource(request.Source) + ", taken at " + one.TakenAt().Local().Format(time.DateTime)
 	if request.Source.RecoveryInstance != "" {
@@ -49,7 +50,7 @@ func (one Restoration) describe(log operation.Log, s ft.Status, canBeUndone bool
 }
 
 // describeRollback says what happens to an existing guest.
-func (one Restoration) describeRollback(s ft.Status, canBeUndone bool) string {
+func (one Restoration) describeRollback(s overview.Status, canBeUndone bool) string {
 	host := one.Request.Host
 	undo := ""
 	if canBeUndone {
@@ -58,7 +59,7 @@ func (one Restoration) describeRollback(s ft.Status, canBeUndone bool) string {
 	switch {
 	case one.hasLostItsImages():
 		return fmt.Sprintf("The guest is restored on %s, which has lost the guest's images.", host)
-	case one.guestIn(s).State != ft.ServiceOff:
+	case one.guestIn(s).State != overview.ServiceOff:
 		return fmt.Sprintf("The guest will be shut down on %s, or powered off after %v.%s", host, time.Duration(one.Request.ShutdownS)*time.Second, undo)
 	case one.Request.StayOff:
 		return fmt.Sprintf("The guest is shut off on %s.%s", host, undo)
@@ -78,7 +79,7 @@ func (one Restoration) chosenPoint() wire.PointSummary {
 func (one Restoration) TakenAt() time.Time { return one.chosenPoint().Taken }
 
 // describeLeftOff says how to start a guest that stays off.
-func (one Restoration) describeLeftOff(log operation.Log, s ft.Status) {
+func (one Restoration) describeLeftOff(log operation.Log, s overview.Status) {
 	if !one.Request.StayOff {
 		return
 	}

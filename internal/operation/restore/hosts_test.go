@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/operationtest"
@@ -49,7 +50,7 @@ func newCluster() (*operationtest.Leader, *hosts) {
 	l := operationtest.NewLeader(operationtest.Protected("app", "host-a", "host-c"), operationtest.Protected("db", "host-b", "host-d"))
 	h := &hosts{l: l, records: map[string]*record{}, writes: map[string][]int{}, points: map[string]*wire.PointProgress{}}
 	l.Cluster = h
-	l.Describe = func(s *ft.Status) {
+	l.Describe = func(s *overview.Status) {
 		for i, g := range l.Guests {
 			s.Guests[i].Archived = []ft.Archived{{Archive: "far"}, {Archive: "near"}}
 			if g.IsProtected {
@@ -137,7 +138,7 @@ func (h *hosts) accept(r *record, request wire.RestoreRequest) {
 		r.BarredBy = ""
 		h.l.Change("%s is aborted", name)
 		r.stopWork = h.l.Work(time.Second, func() {
-			r.Stage, r.Halted, r.guest.State = ft.RestoreReady, true, ft.ServiceRunning
+			r.Stage, r.Halted, r.guest.State = ft.RestoreReady, true, overview.ServiceRunning
 			if h.afterAbort != nil {
 				h.afterAbort(r)
 			}
@@ -175,7 +176,7 @@ func (h *hosts) work(r *record, stage ft.RestoreStage) {
 func (h *hosts) complete(r *record) {
 	switch r.Stage {
 	case ft.RestoreStopping:
-		r.guest.State = ft.ServiceOff
+		r.guest.State = overview.ServiceOff
 	case ft.RestoreSaving:
 		r.UndoPoint, r.UndoInstant = undoPoint, r.accepted.Joint.Undo.ID
 	case ft.RestoreCommitting:
@@ -184,7 +185,7 @@ func (h *hosts) complete(r *record) {
 		r.Error, r.Mixed = "", false
 		h.writes[r.Guest] = append(h.writes[r.Guest], r.Source.Point)
 	case ft.RestoreStarting:
-		r.BarredBy, r.guest.State = "", ft.ServiceRunning
+		r.BarredBy, r.guest.State = "", overview.ServiceRunning
 	default:
 	}
 }
@@ -192,9 +193,9 @@ func (h *hosts) complete(r *record) {
 func (h *hosts) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse, error) {
 	h.l.Lock()
 	defer h.l.Unlock()
-	state := ft.ServiceOff
+	state := overview.ServiceOff
 	if r.Do == wire.PowerStart {
-		state = ft.ServiceRunning
+		state = overview.ServiceRunning
 	}
 	if !api.IsDryRun(ctx) {
 		h.l.Guest(r.Pair).State = state

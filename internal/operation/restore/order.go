@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 )
 
@@ -43,7 +44,7 @@ func (w worker) startTurns() (turns [][]*member) {
 }
 
 // startOrder returns a member's start order. A guest that the cluster does not protect has its archived one.
-func (m *member) startOrder(s ft.Status) ft.StartOrder {
+func (m *member) startOrder(s overview.Status) ft.StartOrder {
 	if p := operation.PairOf(s, m.guest.Pair); p != nil && p.Protection != nil {
 		return p.Protection.Start
 	}

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
@@ -17,7 +18,7 @@ import (
 
 // chooseHost returns the host on which a guest is restored. If the request names none, as for a new guest, the planner chooses it.
 // The guest is restored even if no host can take its replica. status must have all guests.
-func (one Restoration) chooseHost(ctx context.Context, l operation.Snapshots, status ft.Status) (host ft.HostID, _ error) {
+func (one Restoration) chooseHost(ctx context.Context, l operation.Snapshots, status overview.Status) (host ft.HostID, _ error) {
 	if one.Request.Host != "" {
 		return one.Request.Host, nil
 	}
@@ -35,7 +36,7 @@ func (one Restoration) chooseHost(ctx context.Context, l operation.Snapshots, st
 
 // HostForRehearsal returns the one host on which all guests of a rehearsal run. The host is allowed for each original, and has
 // capacity for all guests together, apart from what it reserves for failovers.
-func HostForRehearsal(ctx context.Context, l operation.Snapshots, status ft.Status, members []Restoration) (ft.HostID, error) {
+func HostForRehearsal(ctx context.Context, l operation.Snapshots, status overview.Status, members []Restoration) (ft.HostID, error) {
 	s, err := l.Snapshot(ctx)
 	if err != nil {
 		return "", err
@@ -58,15 +59,15 @@ func HostForRehearsal(ctx context.Context, l operation.Snapshots, status ft.Stat
 		return "", exit.New(exit.Refused, "no host is allowed for all guests of the rehearsal", "run the rehearsal on the archive")
 	}
 	whole.Request.Guest = fmt.Sprintf("the rehearsal, which needs %v of memory", ft.MiB(whole.Archived.Demand.MemoryMiB))
-	return whole.place(s, avoided, ft.GuestStatus{})
+	return whole.place(s, avoided, overview.GuestStatus{})
 }
 
 // original returns the name and the allowed hosts of the guest whose restore point is used. It returns the zero value if the
 // cluster no longer knows that guest.
-func (one Restoration) original(s ft.Status) ft.GuestStatus {
+func (one Restoration) original(s overview.Status) overview.GuestStatus {
 	uuid := one.Request.Source.UUID
 	if i := slices.IndexFunc(s.Deleted, func(g ft.DeletedGuest) bool { return g.UUID == uuid }); i >= 0 {
-		return ft.GuestStatus{Name: s.Deleted[i].Name, AllowedHosts: s.Deleted[i].AllowedHosts}
+		return overview.GuestStatus{Name: s.Deleted[i].Name, AllowedHosts: s.Deleted[i].AllowedHosts}
 	}
 	return operation.GuestWithUUID(s, uuid)
 }
@@ -74,8 +75,8 @@ func (one Restoration) original(s ft.Status) ft.GuestStatus {
 // hostsToAvoid returns, for each attempt to place a new guest, the hosts to exclude. The first attempt excludes every host with
 // an old copy or another domain of that name. The second allows hosts whose old copy has no data, and the third those with a
 // replica of a deleted namesake, which they rename. The last allows all hosts, and the leader's refusal then explains how to remove the conflicting domain.
-func (one Restoration) hostsToAvoid(s ft.Status) [][]ft.HostID {
-	lost := cmp.Or(one.Lost, &ft.LostGuest{})
+func (one Restoration) hostsToAvoid(s overview.Status) [][]ft.HostID {
+	lost := cmp.Or(one.Lost, &overview.LostGuest{})
 	occupied := slices.Clone(lost.Kept)
 	for _, staleCopy := range s.StaleCopies {
 		if staleCopy.Name == one.Request.Guest && !slices.Contains(lost.Empty, staleCopy.Host) {
@@ -101,7 +102,7 @@ func (one Restoration) hostsToAvoid(s ft.Status) [][]ft.HostID {
 
 // place returns the best host for a new guest, other than the avoided ones. It prefers a host for which a replica can also be
 // placed.
-func (one Restoration) place(s ft.Snapshot, avoided []ft.HostID, original ft.GuestStatus) (ft.HostID, error) {
+func (one Restoration) place(s ft.Snapshot, avoided []ft.HostID, original overview.GuestStatus) (ft.HostID, error) {
 	s.Hosts = slices.Clone(s.Hosts)
 	for i, h := range s.Hosts {
 		s.Hosts[i].Cordoned = h.Cordoned || slices.Contains(avoided, h.Name)

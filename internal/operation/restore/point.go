@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -74,7 +75,7 @@ func (g *TakePoint) Plan(ctx context.Context, l Leader, s *operation.State) (e o
 }
 
 func (g *TakePoint) findArchives(s *operation.State) ([]string, error) {
-	var guests []ft.GuestStatus
+	var guests []overview.GuestStatus
 	for _, wanted := range g.Guests {
 		guest, p, err := s.Find(wanted)
 		if p == nil {
@@ -185,7 +186,7 @@ const pointPollInterval = 500 * time.Millisecond
 
 // CommonArchives returns the names of the archives that can take restore points of all guests at one instant. It fails if there is
 // none.
-func CommonArchives(guests []ft.GuestStatus) (names []string, err error) {
+func CommonArchives(guests []overview.GuestStatus) (names []string, err error) {
 	if len(guests) > instant.MembersMax {
 		return nil, exit.New(exit.Usage, instant.ErrTooMany.Error(), "")
 	}
@@ -208,7 +209,7 @@ func CommonArchives(guests []ft.GuestStatus) (names []string, err error) {
 }
 
 // checkArchived returns an error if no archive takes restore points of a guest.
-func checkArchived(g ft.GuestStatus) error {
+func checkArchived(g overview.GuestStatus) error {
 	if len(g.Archived) > 0 {
 		return nil
 	}

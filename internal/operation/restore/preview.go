@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -64,7 +65,7 @@ func (g *Restore) preview(ctx context.Context, l Leader, s *operation.State, e *
 }
 
 // predict asks the host of the guest with index i about its rollback. With Several, the host's refusal is only a warning.
-func (g *Restore) predict(ctx context.Context, l Leader, s ft.Status, log operation.Log, i int) error {
+func (g *Restore) predict(ctx context.Context, l Leader, s overview.Status, log operation.Log, i int) error {
 	one, forecast := g.Restorations[i], &g.Forecasts[i]
 	if one.Request.New || one.continuesEarlier() {
 		return nil
@@ -125,13 +126,13 @@ func LossNotAccepted(loss string) *exit.Error {
 
 // whyNoUndo returns the reason why the archive cannot save a guest's current state. It returns an empty string if the status
 // shows no such reason.
-func whyNoUndo(inCluster ft.GuestStatus) string {
+func whyNoUndo(inCluster overview.GuestStatus) string {
 	switch {
 	case inCluster.Pair == "":
 		return "the guest is not protected"
 	case inCluster.NoPoints != "":
 		return inCluster.NoPoints
-	case inCluster.State == ft.ServiceRunning && inCluster.Replica == "":
+	case inCluster.State == overview.ServiceRunning && inCluster.Replica == "":
 		return "the guest has no current replica"
 	}
 	return ""
@@ -143,7 +144,7 @@ func describeNoUndo(guest, why string) string {
 }
 
 // CertainLoss describes the copies that a restore discards without a restore point. It returns an empty string if there are none.
-func (one Restoration) CertainLoss(s ft.Status) string {
+func (one Restoration) CertainLoss(s overview.Status) string {
 	if one.hasLostItsImages() {
 		return fmt.Sprintf("any image of %s that is left on %s would be overwritten, and cannot be saved as a restore point", one.Request.Guest, one.Request.Host)
 	}
@@ -166,8 +167,8 @@ func (one Restoration) hasLostItsImages() bool {
 
 // hasNamesake reports whether an existing or deleted guest has this name, but a different UUID. The name is then ambiguous in a
 // command.
-func hasNamesake(s ft.Status, name, uuid string) bool {
-	if slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == name && g.UUID != uuid }) {
+func hasNamesake(s overview.Status, name, uuid string) bool {
+	if slices.ContainsFunc(s.Guests, func(g overview.GuestStatus) bool { return g.Name == name && g.UUID != uuid }) {
 		return true
 	}
 	return slices.ContainsFunc(s.Deleted, func(g ft.DeletedGuest) bool { return g.Name == name && g.UUID != uuid })

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/replicas"
@@ -43,7 +44,7 @@ func (w worker) protect(ctx context.Context) error {
 func (one Restoration) isRecreated() bool { return one.Request.New && !one.Copy }
 
 // getsReplicas reports whether the guest is protected after its restore.
-func (one Restoration) getsReplicas(s ft.Status) bool {
+func (one Restoration) getsReplicas(s overview.Status) bool {
 	return one.isRecreated() || !one.Copy && one.guestIn(s).Pair != ""
 }
 
@@ -70,7 +71,7 @@ func (w worker) protectRestored(ctx context.Context, m *member) error {
 	spec := ft.ReplicaSpec{Pair: g.Pair}
 	// The leader spares the outdated replica of a guest that is off, and copies all data to another host, unless its host is named.
 	oldReplica := m.before.Replica
-	hasNoNewReplica := g.State == ft.ServiceOff && cmp.Or(g.Replica, oldReplica) == oldReplica
+	hasNoNewReplica := g.State == overview.ServiceOff && cmp.Or(g.Replica, oldReplica) == oldReplica
 	if hasNoNewReplica && takesReplicas(w.Status, oldReplica) {
 		spec.Host = oldReplica
 	}
@@ -78,7 +79,7 @@ func (w worker) protectRestored(ctx context.Context, m *member) error {
 }
 
 // protectRecreated gives a new guest the protection that it had at its last restore point.
-func (w worker) protectRecreated(ctx context.Context, m *member, g ft.GuestStatus) error {
+func (w worker) protectRecreated(ctx context.Context, m *member, g overview.GuestStatus) error {
 	s, err := w.leader.Snapshot(ctx)
 	if err != nil {
 		return err
@@ -110,7 +111,7 @@ func (w worker) awaitRunning(ctx context.Context, m *member) error {
 		switch {
 		case !isAsRestored(g, m.Request.StayOff):
 			problem = "is not running"
-		case p != nil && p.Primary == nil && g.State == ft.ServiceRunning: // The leader has yet to give a lost guest its old settings back.
+		case p != nil && p.Primary == nil && g.State == overview.ServiceRunning: // The leader has yet to give a lost guest its old settings back.
 			problem = "is not protected yet"
 		default:
 			return true
@@ -154,6 +155,6 @@ func (one Restoration) protectCommand() string {
 	return command
 }
 
-func takesReplicas(s ft.Status, name ft.HostID) bool {
+func takesReplicas(s overview.Status, name ft.HostID) bool {
 	return isAlive(s, name) && !s.HostsByName()[name].Cordoned
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 // This file lets a joint restore continue an earlier attempt. A member that has been started may have new writes, so it must not be
@@ -11,7 +12,7 @@ import (
 // ft.JointState of the whole restore.
 
 // AdoptJointState gives the requests of a joint restore what the hosts have recorded about an unfinished earlier attempt.
-func AdoptJointState(s ft.Status, members []*Restoration) {
+func AdoptJointState(s overview.Status, members []*Restoration) {
 	earlier := writtenAttempt(s, members)
 	for _, m := range members {
 		// A barred member keeps its undo point even if it is now restored to another instant.
@@ -32,7 +33,7 @@ func AdoptJointState(s ft.Status, members []*Restoration) {
 
 // writtenAttempt returns the state of an attempt at the same restore that has written all members. It returns the zero value if there
 // is none, or if a later restore has superseded it.
-func writtenAttempt(s ft.Status, members []*Restoration) (written ft.JointState) {
+func writtenAttempt(s overview.Status, members []*Restoration) (written ft.JointState) {
 	for _, m := range members {
 		switch open := m.reportedIn(s); {
 		case m.isReportedAs(open) && open.Shared.WrittenOn != nil:
@@ -45,7 +46,7 @@ func writtenAttempt(s ft.Status, members []*Restoration) (written ft.JointState)
 }
 
 // ProgressIn returns how far a member of a joint restore has got in any attempt, or the zero value if it must begin or that is unknown.
-func (one Restoration) ProgressIn(s ft.Status) ft.RestoreProgress {
+func (one Restoration) ProgressIn(s overview.Status) ft.RestoreProgress {
 	open := one.reportedIn(s)
 	isOwn := one.isReportedAs(open)
 	switch {
@@ -57,7 +58,7 @@ func (one Restoration) ProgressIn(s ft.Status) ft.RestoreProgress {
 		return open
 	}
 	g := one.guestIn(s)
-	isReported := g.State == ft.ServiceRunning || g.State == ft.ServiceOff && isAlive(s, g.Host)
+	isReported := g.State == overview.ServiceRunning || g.State == overview.ServiceOff && isAlive(s, g.Host)
 	if !isReported { // Its host may have a record that bars it.
 		return ft.RestoreProgress{}
 	}
@@ -75,7 +76,7 @@ func (one Restoration) doneOn(host ft.HostID) ft.RestoreProgress {
 }
 
 // hasWrittenData reports whether all members of a joint restore have been written, and this one has not lost those data since.
-func (one Restoration) hasWrittenData(s ft.Status) bool {
+func (one Restoration) hasWrittenData(s overview.Status) bool {
 	written := ft.RestoreProgress{Host: ofMember(one, one.Request.Joint.Shared.WrittenOn)}
 	if written.Host == "" {
 		return false
@@ -93,7 +94,7 @@ func (one Restoration) hasWrittenData(s ft.Status) bool {
 
 // mayHaveLeftData reports whether nothing shows how a member has left the lost host on which it was written. The status has only a
 // guest's last move, and an earlier one may have been a failover to an outdated replica.
-func (one Restoration) mayHaveLeftData(s ft.Status, g ft.GuestStatus) bool {
+func (one Restoration) mayHaveLeftData(s overview.Status, g overview.GuestStatus) bool {
 	writtenOn := ofMember(one, one.Request.Joint.Shared.WrittenOn)
 	if g.Host == writtenOn || isAlive(s, writtenOn) {
 		return false
@@ -103,7 +104,7 @@ func (one Restoration) mayHaveLeftData(s ft.Status, g ft.GuestStatus) bool {
 
 // LeftRestoredData reports whether a guest has left the host of a finished restore in a failover to an outdated replica. That
 // replica may have the data from before the restore, so a repeated command must restore the guest again.
-func LeftRestoredData(guest ft.GuestStatus, finished ft.RestoreProgress) bool {
+func LeftRestoredData(guest overview.GuestStatus, finished ft.RestoreProgress) bool {
 	failover := guest.FailedOver
 	if failover == nil || !failover.Outdated || failover.Restored {
 		return false
@@ -111,7 +112,7 @@ func LeftRestoredData(guest ft.GuestStatus, finished ft.RestoreProgress) bool {
 	return failover.From == finished.Host && guest.Host != finished.Host
 }
 
-func isAlive(s ft.Status, name ft.HostID) bool {
+func isAlive(s overview.Status, name ft.HostID) bool {
 	host := s.HostsByName()[name]
 	return host != nil && host.State == ft.StateAlive
 }

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -271,7 +272,7 @@ func (w worker) checkNoneHasMoved(ctx context.Context) error {
 	for _, m := range w.members {
 		g := m.guestIn(w.Status)
 		isRestored := m.progress.Stage == ft.RestoreDone && !LeftRestoredData(g, m.progress)
-		hasMoved := g.State == ft.ServiceRunning && g.Host != m.progress.Host
+		hasMoved := g.State == overview.ServiceRunning && g.Host != m.progress.Host
 		if hasMoved && !isRestored {
 			return m.failedOver(g.Host)
 		}
@@ -293,7 +294,7 @@ func (w worker) dropDeleted(ctx context.Context, deleted ft.DeletedGuest) error 
 	}
 	w.Record(operation.Guest{}, "the replicas of the deleted guest "+deleted.Name+" were removed")
 	// An older copy on another host, such as one from a failover, is kept. The leader retires it when the restore finishes.
-	isReplica := func(stale ft.StaleCopy) bool {
+	isReplica := func(stale overview.StaleCopy) bool {
 		return stale.UUID == deleted.UUID && slices.Contains(deleted.Replicas, stale.Host)
 	}
 	isGone, err := w.AwaitWork(ctx, operation.PairChangeTimeout, func() bool {

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -29,7 +30,7 @@ type Restoration struct {
 	// removed once all data is fetched. It is nil if nothing remains.
 	Deleted *ft.DeletedGuest `json:"deleted,omitzero"`
 	// Lost is set if the cluster still knows the guest, but has no usable copy of it.
-	Lost *ft.LostGuest `json:"lost,omitzero"`
+	Lost *overview.LostGuest `json:"lost,omitzero"`
 	// Beside has the memory in MiB that the other new guests of the same command will use on each host.
 	Beside map[ft.HostID]int64 `json:"-"`
 	// RepeatCommand is the command that continues the restore.
@@ -59,12 +60,12 @@ func (one Restoration) continuesEarlier() bool { return one.Earlier.Stage != "" 
 func (one Restoration) isJoint() bool { return len(one.Request.Joint.Members) > 0 }
 
 // guestIn returns the guest that is restored, or the zero value if the cluster does not have it.
-func (one Restoration) guestIn(s ft.Status) ft.GuestStatus {
+func (one Restoration) guestIn(s overview.Status) overview.GuestStatus {
 	return operation.GuestWithUUID(s, one.Request.UUID)
 }
 
 // reportedIn returns the restore of the guest that the request's host reports, or the zero value.
-func (one Restoration) reportedIn(s ft.Status) ft.RestoreProgress {
+func (one Restoration) reportedIn(s overview.Status) ft.RestoreProgress {
 	for _, open := range s.Restores {
 		if open.UUID == one.Request.UUID && open.Host == one.Request.Host {
 			return open
@@ -131,7 +132,7 @@ func (one Restoration) resumeHint() string {
 func CancelCommand(guest string) string { return "ftctl restore " + text.Shell(guest) + " --cancel" }
 
 // ArchiveFlag returns the --archive flag for a suggested command, or an empty string if the cluster has only one archive.
-func ArchiveFlag(s ft.Status, source ft.RestoreSource) string {
+func ArchiveFlag(s overview.Status, source ft.RestoreSource) string {
 	if len(s.Archives) > 1 {
 		return " --archive " + source.Archive
 	}

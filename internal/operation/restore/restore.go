@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -49,7 +50,7 @@ type Result struct {
 }
 
 // Of returns the goal of making some restores.
-func Of(s ft.Status, all []Restoration) *Restore {
+func Of(s overview.Status, all []Restoration) *Restore {
 	goal := &Restore{}
 	for _, one := range all {
 		one.Archived.Points = nil
@@ -207,6 +208,6 @@ func SomeFailed(failed, of int) error {
 // operationsOn returns the recent operations with an action that concern a guest. It returns none if the leader does not answer.
 func operationsOn(ctx context.Context, l Leader, guest operation.Guest, action string) []wire.OperationStatus {
 	list, _ := l.Operations(ctx) // Only a deposed leader fails, and it can send no further request.
-	all := summary.OperationsOn(list.Operations, &ft.GuestStatus{Name: guest.Name, UUID: guest.UUID})
+	all := summary.OperationsOn(list.Operations, &overview.GuestStatus{Name: guest.Name, UUID: guest.UUID})
 	return slices.DeleteFunc(all, func(o wire.OperationStatus) bool { return o.Action != action })
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/goals"
@@ -32,7 +33,7 @@ func rollback(l *operationtest.Leader, point int, names ...string) *restore.Rest
 
 // awaitStage returns just after the status has begun to show a stage of db.
 func awaitStage(l *operationtest.Leader, stage ft.RestoreStage) {
-	for s := (ft.Status{}); operation.OpenRestore(s, "db").Stage != stage; time.Sleep(100 * time.Millisecond) {
+	for s := (overview.Status{}); operation.OpenRestore(s, "db").Stage != stage; time.Sleep(100 * time.Millisecond) {
 		s, _ = l.Status(context.Background()) // The fake always answers.
 	}
 }
@@ -59,7 +60,7 @@ func TestARollbackIsCancelledOnlyIfNoDiskIsWritten(t *testing.T) {
 // checkResult compares the result of a rollback with one of its guests.
 func checkResult(t *testing.T, l *operationtest.Leader, result wire.OperationStatus, name string) {
 	h, text := hostsOf(l), operationtest.ResultFor(result, name)
-	if l.Guest(name).State != ft.ServiceRunning {
+	if l.Guest(name).State != overview.ServiceRunning {
 		t.Errorf("%s is left off", name)
 	}
 	if result.State == wire.OperationDone {
@@ -281,7 +282,7 @@ func TestSeveralRestoresContinueAfterAFailure(t *testing.T) {
 }
 
 func TestTheResultOfAnAbortedRollbackSaysIfItsGuestIsOffOrMayStop(t *testing.T) {
-	staysOff := func(r *record) { r.guest.State = ft.ServiceOff }
+	staysOff := func(r *record) { r.guest.State = overview.ServiceOff }
 	for want, tt := range map[string]struct {
 		afterAbort             func(*record)
 		noStart, changesLeader bool
@@ -333,7 +334,7 @@ func TestAGuestThatShutsDownAfterTheAbortIsStartedAgain(t *testing.T) {
 			h.afterAbort = func(r *record) {
 				r.Notes = []string{note}
 				l.Work(tt.after, func() {
-					db.State = ft.ServiceOff
+					db.State = overview.ServiceOff
 					l.Change("db has shut down")
 				})
 			}
@@ -416,7 +417,7 @@ func TestAGuestThatStopsAfterItsRollbackIsNotReportedAsRunning(t *testing.T) {
 		h.wantReplicas = func() error {
 			l.Lock()
 			defer l.Unlock()
-			l.Guest("db").State = ft.ServiceOff
+			l.Guest("db").State = overview.ServiceOff
 			l.Report()
 			return &ft.Fault{Code: ft.FaultInput, Text: "no such guest"}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -95,7 +96,7 @@ func (w worker) abort(ctx context.Context, m *member) error {
 		return err
 	}
 	m.pending = request
-	isRunning := m.guestIn(w.Status).State == ft.ServiceRunning
+	isRunning := m.guestIn(w.Status).State == overview.ServiceRunning
 	if isRunning && !m.isJoint() && !m.Request.StayOff {
 		w.Say("%s has been asked to shut down, so its host waits for that, and then starts it again", m.guest.Name)
 	}
@@ -110,11 +111,11 @@ func (w worker) abort(ctx context.Context, m *member) error {
 // string. It starts a guest that shuts down just after its host has stopped waiting for that.
 func (w worker) stateAfterAbort(ctx context.Context, m *member) string {
 	mayShutDown := !m.isJoint() && len(m.progress.Notes) > 0 // The notes of a member on a host with version 0.8 describe the restored guest.
-	mayHaveRun := m.before.State == ft.ServiceRunning || w.IsResumed
+	mayHaveRun := m.before.State == overview.ServiceRunning || w.IsResumed
 	switch {
 	case mayShutDown:
 		// An error also ends the later waits.
-		if isOff, _ := w.Await(ctx, lateShutdownTimeout, func() bool { return m.guestIn(w.Status).State == ft.ServiceOff }); !isOff {
+		if isOff, _ := w.Await(ctx, lateShutdownTimeout, func() bool { return m.guestIn(w.Status).State == overview.ServiceOff }); !isOff {
 			return "; " + m.progress.Notes[0]
 		}
 		w.startAgain(ctx, m)
@@ -125,7 +126,7 @@ func (w worker) stateAfterAbort(ctx context.Context, m *member) string {
 	switch {
 	case !isAsExpected:
 		return ", but is not running"
-	case m.guestIn(w.Status).State == ft.ServiceOff:
+	case m.guestIn(w.Status).State == overview.ServiceOff:
 		return ", and remains shut off"
 	}
 	return ""

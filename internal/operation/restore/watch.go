@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -152,7 +153,7 @@ type watcher struct {
 }
 
 // read updates the member from a status. It returns an error if the host will not complete the request.
-func (v *watcher) read(s ft.Status) error {
+func (v *watcher) read(s overview.Status) error {
 	i := slices.IndexFunc(s.Restores, func(open ft.RestoreProgress) bool { return open.Request == v.pending.ID })
 	if i < 0 {
 		return v.miss(s)
@@ -171,7 +172,7 @@ func (v *watcher) read(s ft.Status) error {
 func isAtRest(stage ft.RestoreStage) bool { return stage == ft.RestoreReady || stage == ft.RestoreDone }
 
 // miss deals with a status in which the host does not report the request.
-func (v *watcher) miss(s ft.Status) error {
+func (v *watcher) miss(s overview.Status) error {
 	if open := v.reportedIn(s); open.Request != "" && open.Request != v.previous {
 		v.other = open
 	}
@@ -234,11 +235,11 @@ func (m *member) replacedBy(other ft.RestoreProgress) error {
 
 // checkUnreported returns an error if the operation should stop waiting for a host that has not reported the restore for the duration
 // unreportedFor.
-func (one Restoration) checkUnreported(s ft.Status, unreportedFor time.Duration) error {
+func (one Restoration) checkUnreported(s overview.Status, unreportedFor time.Duration) error {
 	name := one.Request.Guest
 	host := one.Request.Host
 	g := one.guestIn(s)
-	if !one.Request.New && g.State == ft.ServiceRunning && g.Host != host {
+	if !one.Request.New && g.State == overview.ServiceRunning && g.Host != host {
 		return one.failedOver(g.Host)
 	}
 	if unreportedFor <= hostTimeout {

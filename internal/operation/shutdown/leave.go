@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/move"
 )
@@ -100,7 +101,7 @@ func (g *Leave) Plan(ctx context.Context, l Leader, s *operation.State) (e opera
 }
 
 // remaining returns the guests that have a destination worth trying, in their order. That destination is the first secondary.
-func (g *Leave) remaining(s *operation.State) (pairs []ft.PairStatus) {
+func (g *Leave) remaining(s *operation.State) (pairs []overview.PairStatus) {
 	for _, p := range guestsToMove(s.Status, g.Host) {
 		guest := g.leavers[p.Name]
 		if guest == nil || guest.hasLeft || !s.Holds(guest.Guest) {
@@ -121,7 +122,7 @@ func (g *Leave) remaining(s *operation.State) (pairs []ft.PairStatus) {
 			turns[p.Name] = 1 + len(guest.tried)
 		}
 	}
-	slices.SortStableFunc(pairs, func(a, b ft.PairStatus) int {
+	slices.SortStableFunc(pairs, func(a, b overview.PairStatus) int {
 		return cmp.Or(cmp.Compare(turns[a.Name], turns[b.Name]), cmp.Compare(b.Protection.Start.Priority, a.Protection.Start.Priority))
 	})
 	return pairs
@@ -144,7 +145,7 @@ func (g *Leave) checkMayContinue(s *operation.State) error {
 		return err
 	}
 	// A new leader may be elected only after the host has booted again, and must then leave its guests alone.
-	isShuttingDown := func(h ft.HostStatus) bool { return h.Name == g.Host && h.ShutsDown }
+	isShuttingDown := func(h overview.HostStatus) bool { return h.Name == g.Host && h.ShutsDown }
 	if g.timeLeft(s) <= 0 || s.IsResumed && !slices.ContainsFunc(s.Status.Hosts, isShuttingDown) {
 		return errors.New("the shutdown no longer waits for it")
 	}
@@ -178,7 +179,7 @@ var errNoLeader = errors.New("the cluster has no leader")
 
 // checkGuestsMayLeave returns an error if the guests of a host that is shutting down must stay there. No guest is moved during a pause,
 // or once a second host shuts down. The whole cluster may then be shutting down on a UPS, whose battery is needed to stop the guests.
-func checkGuestsMayLeave(s ft.Status, host ft.HostID) error {
+func checkGuestsMayLeave(s overview.Status, host ft.HostID) error {
 	if s.Leader == nil {
 		return errNoLeader
 	}
@@ -194,12 +195,12 @@ func checkGuestsMayLeave(s ft.Status, host ft.HostID) error {
 }
 
 // guestsToMove returns the mirrored and COLO guests on a host that are meant to keep running.
-func guestsToMove(s ft.Status, host ft.HostID) []ft.PairStatus {
-	return slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.PairStatus) bool {
+func guestsToMove(s overview.Status, host ft.HostID) []overview.PairStatus {
+	return slices.DeleteFunc(slices.Clone(s.Pairs), func(p overview.PairStatus) bool {
 		if p.Protection == nil || !operation.IsOn(p.Primary, []ft.HostID{host}) {
 			return true
 		}
 		guest := operation.GuestOf(s, p.Name)
-		return guest.State == ft.ServiceOff || guest.StoppedWithAll
+		return guest.State == overview.ServiceOff || guest.StoppedWithAll
 	})
 }

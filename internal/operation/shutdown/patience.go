@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/move"
 )
@@ -30,7 +31,7 @@ func (w *patience) hasWaited() bool { return !w.lastSign.IsZero() }
 
 // shouldWait reports whether the shutdown waits for a guest whose switchover was not possible because of err. timeLeft is how long it
 // is until the host stops its guests.
-func (w *patience) shouldWait(s ft.Status, p ft.PairStatus, err error, timeLeft time.Duration) bool {
+func (w *patience) shouldWait(s overview.Status, p overview.PairStatus, err error, timeLeft time.Duration) bool {
 	timeLeft -= leaveReserve
 	if timeLeft <= 0 || !mayPass(s, p, err) {
 		return false
@@ -42,7 +43,7 @@ func (w *patience) shouldWait(s ft.Status, p ft.PairStatus, err error, timeLeft 
 }
 
 // mayPass reports whether the reason why a guest cannot move may pass without an operator, and without the return of a host.
-func mayPass(s ft.Status, p ft.PairStatus, err error) bool {
+func mayPass(s overview.Status, p overview.PairStatus, err error) bool {
 	if _, hasSnapshots := errors.AsType[*move.SnapshotsError](err); hasSnapshots {
 		return false
 	}
@@ -50,7 +51,7 @@ func mayPass(s ft.Status, p ft.PairStatus, err error) bool {
 		return true
 	}
 	guest := operation.GuestOf(s, p.Name)
-	if guest.State != ft.ServiceRunning {
+	if guest.State != overview.ServiceRunning {
 		return false
 	}
 	waitsForHost := guest.Cause != "" && guest.Sync == nil && operation.RunningPlan(s) == ""
@@ -66,16 +67,16 @@ func mayPass(s ft.Status, p ft.PairStatus, err error) bool {
 }
 
 // isPassing reports whether work is in progress after which a guest can move, and whether that work may end in time.
-func isPassing(s ft.Status, p ft.PairStatus, err error, timeLeft time.Duration) bool {
+func isPassing(s overview.Status, p overview.PairStatus, err error, timeLeft time.Duration) bool {
 	guest := operation.GuestOf(s, p.Name)
 	switch {
 	case operation.IsBusy(err), p.Suspended(): // A backup may end at any moment.
 		return true
 	case guest.Sync != nil:
 		return guest.Sync.LeftS < timeLeft.Seconds()
-	case guest.Recovery == ft.RecoveryResync:
+	case guest.Recovery == overview.RecoveryResync:
 		return time.Until(guest.Until) < timeLeft
 	}
 	// The guest's resync may be queued behind others.
-	return guest.Protection == ft.ProtectionLevelSyncing || operation.RunningPlan(s) != ""
+	return guest.Protection == overview.ProtectionLevelSyncing || operation.RunningPlan(s) != ""
 }

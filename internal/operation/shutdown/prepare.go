@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/client"
@@ -109,7 +110,7 @@ var errMoreGuests = errors.New("the host may have further guests")
 
 // submit has the guests moved for which no operation has ended yet. It asks to be tried again until there are none.
 func (d *departure) submit(ctx context.Context, r *operation.Run) error {
-	pairs := slices.DeleteFunc(guestsToMove(r.Status, d.host), func(p ft.PairStatus) bool { return d.isHandled[p.Name] })
+	pairs := slices.DeleteFunc(guestsToMove(r.Status, d.host), func(p overview.PairStatus) bool { return d.isHandled[p.Name] })
 	switch obstacle := checkGuestsMayLeave(r.Status, d.host); {
 	case errors.Is(obstacle, errNoLeader) && d.hasSubmitted: // An election must not end the moves.
 		return operation.Again(obstacle, operation.NoLimit)
@@ -155,7 +156,7 @@ func (d *departure) reach(ctx context.Context, r *operation.Run, goal *Leave) er
 }
 
 // isRebootedByRound reports whether a round of maintenance has handed a host to the operator's program.
-func isRebootedByRound(s ft.Status, host ft.HostID) bool {
+func isRebootedByRound(s overview.Status, host ft.HostID) bool {
 	if s.Controls == nil || !slices.Contains(s.Controls.Maintenance.Batch(), host) {
 		return false
 	}

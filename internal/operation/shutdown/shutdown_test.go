@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/move"
@@ -71,8 +72,8 @@ func TestAGuestThatCannotMoveHoldsUpNoOther(t *testing.T) {
 func TestAGuestThatIsWaitedForMovesAfterTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, goal := cluster()
-		l.Describe = func(s *ft.Status) {
-			s.Pairs[0].Protection.State, s.Guests[0].Sync = ft.ProtectionSeeding, &ft.GuestSync{LeftS: 60}
+		l.Describe = func(s *overview.Status) {
+			s.Pairs[0].Protection.State, s.Guests[0].Sync = ft.ProtectionSeeding, &overview.GuestSync{LeftS: 60}
 		}
 		l.Report()
 		o := operationtest.Submit(t, l, goal)
@@ -195,7 +196,7 @@ func TestTheHostMovesItsGuestsItselfIfNoOperationCan(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l, _ := cluster()
-			l.Describe = func(s *ft.Status) { s.Controls = &ft.Controls{Maintenance: tt.round} }
+			l.Describe = func(s *overview.Status) { s.Controls = &ft.Controls{Maintenance: tt.round} }
 			l.Report()
 			a, settings := &agent{Cluster: l, refusals: tt.refusals}, config.Default()
 			settings.Host.Name = "host-a"

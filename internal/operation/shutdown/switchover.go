@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/move"
@@ -15,7 +16,7 @@ import (
 // This file has the steps for one guest. None of them fails, because the other guests must still move.
 
 // switchover returns the step that makes one attempt to switch a guest over to its first secondary.
-func (g *Leave) switchover(l Leader, p ft.PairStatus) operation.Step {
+func (g *Leave) switchover(l Leader, p overview.PairStatus) operation.Step {
 	guest, to := g.leavers[p.Name], operation.FirstReplica(p)
 	return operation.Step{
 		Name: fmt.Sprintf("the switchover of %s to %s", guest.Name, cmp.Or(to, "another host")), Guests: []operation.Guest{guest.Guest},
@@ -39,7 +40,7 @@ func (g *Leave) switchover(l Leader, p ft.PairStatus) operation.Step {
 }
 
 // checkReady returns an error if a guest cannot move to its first secondary now.
-func (g *Leave) checkReady(ctx context.Context, l Leader, s ft.Status, p ft.PairStatus) error {
+func (g *Leave) checkReady(ctx context.Context, l Leader, s overview.Status, p overview.PairStatus) error {
 	// The snapshots come first, because waiting for a replica would be in vain.
 	if err := cmp.Or((&move.Mover{LeaveSnapshots: g.LeaveSnapshots}).CheckSnapshots(ctx, l, p), move.MaySwitch(p)); err != nil {
 		return err
@@ -54,7 +55,7 @@ func (g *Leave) checkReady(ctx context.Context, l Leader, s ft.Status, p ft.Pair
 }
 
 // postponeOrGiveUp decides whether the destination is tried again, after an attempt has failed with err.
-func (g *Leave) postponeOrGiveUp(r *operation.Run, p ft.PairStatus, err error) {
+func (g *Leave) postponeOrGiveUp(r *operation.Run, p overview.PairStatus, err error) {
 	guest := g.leavers[p.Name]
 	if len(guest.tried) == 0 {
 		guest.whyStaying = fmt.Errorf("%s will shut down with %s: %w", guest.Name, g.Host, err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/status"
@@ -76,11 +77,11 @@ func (s *Sim) waitsForMemory(g *guest) bool {
 }
 
 // statusOf returns what ftctl status shows about the guests in a leader's view.
-func (s *Sim) statusOf(l *lead, v *ft.View) ft.Status {
+func (s *Sim) statusOf(l *lead, v *ft.View) overview.Status {
 	return statusAt(l.a.clock(), leader.State{Ledger: s.truth.ledger}, v)
 }
 
-func statusAt(now time.Time, state leader.State, v *ft.View) ft.Status {
+func statusAt(now time.Time, state leader.State, v *ft.View) overview.Status {
 	s := status.New(v)
 	status.Publish(&s, now, state, v)
 	return s

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/assess"
 	"ftagent/internal/leader/status"
@@ -16,7 +17,7 @@ import (
 const sharingCheckedEvery = 64
 
 // status implements loop.Options.Status.
-func (l *lead) status(v ft.View, committed ledger.Ledger) ft.Status {
+func (l *lead) status(v ft.View, committed ledger.Ledger) overview.Status {
 	return statusAt(l.a.clock(), leader.State{Ledger: committed}, &v)
 }
 
@@ -43,7 +44,7 @@ func (l *lead) checkSharing(change func()) {
 	if v, in.Now = l.SharedView(); !reflect.DeepEqual(v, view.Build(in)) {
 		l.a.s.fail(checkShared, "the shared view of %s differs", l.a.name)
 	}
-	var status ft.Status
+	var status overview.Status
 	status, in.Now = l.SharedStatus()
 	if !reflect.DeepEqual(status, statusAt(in.Now, leader.State{Ledger: l.a.voter.Ledger}, new(view.Build(in)))) {
 		l.a.s.fail(checkShared, "the shared status of %s differs", l.a.name)
@@ -58,8 +59,9 @@ func (l *lead) checkPartialStatus(in view.Inputs) {
 	state.Ledger = l.a.voter.Ledger
 	v := view.Build(in)
 	whole := &ft.Whole{View: status.Shown(in.Now, state, v), Records: in.Records}
-	whole.Status = statusAt(in.Now, state, &whole.View)
-	guests, turn := whole.Status.Guests, l.changes/sharingCheckedEvery
+	wholeStatus := statusAt(in.Now, state, &whole.View)
+	whole.Shortages = wholeStatus.ShortagesByPair()
+	guests, turn := wholeStatus.Guests, l.changes/sharingCheckedEvery
 	if len(guests) == 0 {
 		return
 	}
@@ -71,8 +73,8 @@ func (l *lead) checkPartialStatus(in view.Inputs) {
 	selection := view.Select(in, &state.Ledger, claims)
 	partial := view.BuildPartial(in, selection, whole)
 	s := statusAt(in.Now, state, new(status.Shown(in.Now, state, partial)))
-	status.FinishPartial(&s, selection, &whole.Status)
-	if got, want := partOf(&s, &guest), partOf(&whole.Status, &guest); !reflect.DeepEqual(got, want) {
+	status.FinishPartial(&s, selection, &wholeStatus)
+	if got, want := partOf(&s, &guest), partOf(&wholeStatus, &guest); !reflect.DeepEqual(got, want) {
 		l.a.s.fail(checkShared, "the partial status of %s for %v is %+v, but the whole one has %+v", l.a.name, claims, got, want)
 	}
 	if guest.Pair == "" {
@@ -84,7 +86,7 @@ func (l *lead) checkPartialStatus(in view.Inputs) {
 }
 
 // partOf returns everything that a status says about the hosts, and about one guest.
-func partOf(s *ft.Status, guest *ft.GuestStatus) []any {
+func partOf(s *overview.Status, guest *overview.GuestStatus) []any {
 	part := []any{s.Hosts, s.Settled, s.GuestCount, s.PairsByName()[guest.Pair]}
 	for _, g := range s.Guests {
 		if g.Name == guest.Name {

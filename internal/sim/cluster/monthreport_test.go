@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/monitor/report"
 )
 
 // compareReport checks the figures that ftctl report derives from the record against the simulator's own record.
 func (m *month) compareReport() {
-	r, err := report.Build(report.Since(m.began), m.truth.ledger.Uptime, &ft.Status{}, m.clock())
+	r, err := report.Build(report.Since(m.began), m.truth.ledger.Uptime, &overview.Status{}, m.clock())
 	if err != nil || len(r.Guests) != len(m.guests) || r.Guests[0].ID != m.plain.uuid {
 		m.t.Fatalf("%v: the report does not list all guests, the unprotected one first: %+v", err, r.Guests)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/relay"
 	"ftagent/internal/sim/vtime"
 )
@@ -318,7 +319,7 @@ func (l *lead) alarmsStaleStart(x *instance) bool {
 // advisesShutdown reports whether ftctl status tells the operator to shut the instance down.
 func (l *lead) advisesShutdown(x *instance) bool {
 	v := l.View()
-	return slices.ContainsFunc(x.s.statusOf(l, &v).Guests, func(g ft.GuestStatus) bool {
+	return slices.ContainsFunc(x.s.statusOf(l, &v).Guests, func(g overview.GuestStatus) bool {
 		return g.UUID == x.d.g.uuid && g.Help.On == x.at.name && strings.HasPrefix(g.Help.Line, "virsh shutdown")
 	})
 }

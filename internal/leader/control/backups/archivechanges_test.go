@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/archives"
 )
@@ -41,7 +41,7 @@ func (l *archiveLedger) report() {
 
 func (l *archiveLedger) want(lastEvent string, warnings int) {
 	l.t.Helper()
-	var s ft.Status
+	var s overview.Status
 	archives.PublishRemovedArchives(&s, l.ArchiveReports.Removed)
 	if event := l.Events[len(l.Events)-1].Text; !strings.Contains(event, lastEvent) || len(s.Alarms) != warnings {
 		l.t.Errorf("got the event %q and the alarms %+v, want %q and %d", event, s.Alarms, lastEvent, warnings)

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/archives"
@@ -27,7 +28,7 @@ import (
 type Archives struct {
 	*membership.Cluster
 	core                   *loop.Core
-	status                 func(ft.View, ledger.Ledger) ft.Status
+	status                 func(ft.View, ledger.Ledger) overview.Status
 	queryRecoveryInstances func(ctx context.Context, archive string) ([]ft.RecoveryInstance, error)
 	log                    zerolog.Logger
 
@@ -40,7 +41,7 @@ type Options struct {
 	Cluster *membership.Cluster
 	Core    *loop.Core
 	// Status returns the status of the cluster.
-	Status func(ft.View, ledger.Ledger) ft.Status
+	Status func(ft.View, ledger.Ledger) overview.Status
 	// RecoveryInstances asks an archive for the guests that were started on it from restore points.
 	RecoveryInstances func(ctx context.Context, archive string) ([]ft.RecoveryInstance, error)
 	Log               zerolog.Logger

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/leader"
@@ -94,7 +95,7 @@ func (c *testCluster) addMirrored(i int, primary, replica ft.HostID) {
 }
 
 // status is Controller.status without what needs Raft, gossip and the configuration.
-func (c *testCluster) status(v ft.View, committed ledger.Ledger) ft.Status {
+func (c *testCluster) status(v ft.View, committed ledger.Ledger) overview.Status {
 	if v.Whole == nil {
 		c.wholeStatuses++
 	}

@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
@@ -52,7 +53,7 @@ type Options struct {
 	// Decide is decide.Step, or a test's replacement for it.
 	Decide func(time.Time, leader.State, ft.View) (leader.State, []leader.Action)
 	// Status builds the cluster's status from a view and the ledger, for SharedStatus.
-	Status func(ft.View, ledger.Ledger) ft.Status
+	Status func(ft.View, ledger.Ledger) overview.Status
 	// PowerOff fences a host, and returns the name of the device that powered it off.
 	PowerOff func(ctx context.Context, h ft.HostID) (by string, err error)
 	// Silent reports whether a host's kernel fails to answer a connection attempt. An error means that the probe was

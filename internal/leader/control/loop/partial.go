@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/status"
 	"ftagent/internal/leader/view"
 )
@@ -23,39 +24,39 @@ const (
 )
 
 // PartialStatus returns the status of the guests that view.Select finds for some claims. The caller must not modify it.
-func (c *Core) PartialStatus(claims ledger.Claims) ft.Status {
-	view, selection := c.partialView(claims)
+func (c *Core) PartialStatus(claims ledger.Claims) overview.Status {
+	whole := c.recentWhole()
+	view, selection := c.partialView(claims, whole)
 	s := c.o.Status(view, c.o.Raft.Ledger())
-	status.FinishPartial(&s, selection, &view.Whole.Status)
+	status.FinishPartial(&s, selection, &whole.status)
 	return s
 }
 
 // ViewOf returns a partial view with some guests or pairs. It is for what operators are told, and not for decisions.
 func (c *Core) ViewOf(guests ...string) ft.View {
-	view, _ := c.partialView(ledger.Claims{Guests: guests})
+	view, _ := c.partialView(ledger.Claims{Guests: guests}, c.recentWhole())
 	return view
 }
 
-func (c *Core) partialView(claims ledger.Claims) (ft.View, view.Selection) {
-	whole := c.recentWhole()
+func (c *Core) partialView(claims ledger.Claims, whole *wholeStatus) (ft.View, view.Selection) {
 	in := c.Inputs()
 	selection := view.Select(in, new(c.o.Raft.Ledger()), claims)
-	return view.BuildPartial(in, selection, whole), selection
+	return view.BuildPartial(in, selection, &whole.Whole), selection
 }
 
 // recentWhole returns the last whole status with its view, or a new one if that is too old or the hosts have changed since.
-func (c *Core) recentWhole() *ft.Whole {
+func (c *Core) recentWhole() *wholeStatus {
 	c.reusingStatus.Lock()
 	defer c.reusingStatus.Unlock()
 	in := c.Inputs()
 	pace := view.Pace(in.Reports)
 	last := c.newestStatus.Load()
 	if last == nil || pace < cheapPace || in.Now.Sub(last.at).Abs() > wholeReusedFor*pace {
-		return &c.sharedStatus(pace).Whole
+		return c.sharedStatus(pace)
 	}
 	isSameHost := func(a, b ft.HostView) bool { return a.Host == b.Host && a.State == b.State && a.Known == b.Known }
 	if last.view.Leadership != in.Leadership || !slices.EqualFunc(last.view.Hosts, view.BuildHosts(in).Hosts, isSameHost) {
-		return &c.sharedStatus(pace).Whole
+		return c.sharedStatus(pace)
 	}
-	return &last.Whole
+	return last
 }

@@ -13,26 +13,29 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/decide"
 )
 
 // restricted returns, as JSON, a status without what it says about other guests than some. Alarms about no guest are left out.
-func restricted(t *testing.T, s ft.Status, guests []ft.GuestStatus) string {
+func restricted(t *testing.T, s overview.Status, guests []overview.GuestStatus) string {
 	t.Helper()
 	isOther := func(key string) bool {
-		return !slices.ContainsFunc(guests, func(g ft.GuestStatus) bool { return key != "" && (key == g.UUID || key == cmp.Or(g.Pair, g.Name)) })
+		return !slices.ContainsFunc(guests, func(g overview.GuestStatus) bool {
+			return key != "" && (key == g.UUID || key == cmp.Or(g.Pair, g.Name))
+		})
 	}
-	s.Guests = slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestStatus) bool { return isOther(cmp.Or(g.Pair, g.UUID)) })
-	s.Pairs = slices.DeleteFunc(append([]ft.PairStatus{}, s.Pairs...), func(p ft.PairStatus) bool { return isOther(p.Name) })
+	s.Guests = slices.DeleteFunc(slices.Clone(s.Guests), func(g overview.GuestStatus) bool { return isOther(cmp.Or(g.Pair, g.UUID)) })
+	s.Pairs = slices.DeleteFunc(append([]overview.PairStatus{}, s.Pairs...), func(p overview.PairStatus) bool { return isOther(p.Name) })
 	s.Alarms = slices.DeleteFunc(append([]ft.Alarm{}, s.Alarms...), func(a ft.Alarm) bool { return isOther(a.Pair) })
 	s.Restores = slices.DeleteFunc(slices.Clone(s.Restores), func(r ft.RestoreProgress) bool { return isOther(r.UUID) })
 	s.Deleted = slices.DeleteFunc(slices.Clone(s.Deleted), func(g ft.DeletedGuest) bool { return isOther(g.UUID) })
-	s.StaleCopies = slices.DeleteFunc(slices.Clone(s.StaleCopies), func(c ft.StaleCopy) bool { return isOther(c.UUID) })
-	s.Groups = slices.DeleteFunc(slices.Clone(s.Groups), func(group ft.GroupStatus) bool {
-		return !slices.ContainsFunc(guests, func(g ft.GuestStatus) bool { return g.Group == group.Name })
+	s.StaleCopies = slices.DeleteFunc(slices.Clone(s.StaleCopies), func(c overview.StaleCopy) bool { return isOther(c.UUID) })
+	s.Groups = slices.DeleteFunc(slices.Clone(s.Groups), func(group overview.GroupStatus) bool {
+		return !slices.ContainsFunc(guests, func(g overview.GuestStatus) bool { return g.Group == group.Name })
 	})
-	slices.SortStableFunc(s.Guests, func(a, b ft.GuestStatus) int { return cmp.Compare(a.UUID, b.UUID) })
+	slices.SortStableFunc(s.Guests, func(a, b overview.GuestStatus) int { return cmp.Compare(a.UUID, b.UUID) })
 	text, err := json.MarshalIndent(s, "", " ")
 	if err != nil {
 		t.Fatal(err)
@@ -41,10 +44,10 @@ func restricted(t *testing.T, s ft.Status, guests []ft.GuestStatus) string {
 }
 
 // promised returns the guests that the status for some claims must have: the claimed ones, those on the hosts, and their namesakes.
-func promised(whole *ft.Status, claims ledger.Claims) []ft.GuestStatus {
+func promised(whole *overview.Status, claims ledger.Claims) []overview.GuestStatus {
 	all := slices.Clone(whole.Guests)
 	for _, g := range whole.Deleted {
-		all = append(all, ft.GuestStatus{UUID: g.UUID, Name: g.Name, Pair: g.Pair, Copies: g.Replicas})
+		all = append(all, overview.GuestStatus{UUID: g.UUID, Name: g.Name, Pair: g.Pair, Copies: g.Replicas})
 	}
 	var names []string
 	for _, g := range all {
@@ -54,7 +57,7 @@ func promised(whole *ft.Status, claims ledger.Claims) []ft.GuestStatus {
 			names = append(names, g.Name)
 		}
 	}
-	return slices.DeleteFunc(all, func(g ft.GuestStatus) bool { return !slices.Contains(names, g.Name) })
+	return slices.DeleteFunc(all, func(g overview.GuestStatus) bool { return !slices.Contains(names, g.Name) })
 }
 
 func TestAPartialStatusAgreesWithTheWholeOne(t *testing.T) {
@@ -68,7 +71,7 @@ func TestAPartialStatusAgreesWithTheWholeOne(t *testing.T) {
 		c.report()
 		whole, _ := c.SharedStatus()
 		all := []ledger.Claims{{Hosts: []ft.HostID{hostNamed(random.IntN(hosts))}}, {Guests: []string{uuidOf(random.IntN(guests))}}}
-		for _, g := range []ft.GuestStatus{whole.Guests[0], whole.Guests[random.IntN(len(whole.Guests))]} { // The first is the worst.
+		for _, g := range []overview.GuestStatus{whole.Guests[0], whole.Guests[random.IntN(len(whole.Guests))]} { // The first is the worst.
 			all = append(all, ledger.Claims{Guests: []string{cmp.Or(g.UUID, g.Pair)}}, ledger.Claims{Guests: []string{g.Name}})
 		}
 		for _, claims := range all {

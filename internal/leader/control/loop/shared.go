@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/status"
 	"ftagent/internal/leader/view"
@@ -75,15 +76,16 @@ type statusInputs struct {
 // wholeStatus is a status of all guests, with what it was built from.
 type wholeStatus struct {
 	ft.Whole
-	view  ft.View // view is the leader's own, whereas Whole.View is the one that operators see.
-	state leader.State
-	at    time.Time
+	status overview.Status
+	view   ft.View // view is the leader's own, whereas Whole.View is the one that operators see.
+	state  leader.State
+	at     time.Time
 }
 
 // SharedStatus returns a status that must not be modified, and the time as of which it was built.
-func (c *Core) SharedStatus() (ft.Status, time.Time) {
+func (c *Core) SharedStatus() (overview.Status, time.Time) {
 	whole := c.sharedStatus(view.Pace(c.Inputs().Reports))
-	return whole.Status, whole.at
+	return whole.status, whole.at
 }
 
 // sharedStatus returns a status that was built from the current inputs, at most maxAge ago.
@@ -95,7 +97,8 @@ func (c *Core) sharedStatus(maxAge time.Duration) *wholeStatus {
 		built := &wholeStatus{view: view.Build(in), state: state, at: in.Now}
 		built.View = status.Shown(in.Now, state, built.view.WithoutSelftests())
 		built.Records = in.Records
-		built.Status = c.o.Status(built.view, state.Ledger)
+		built.status = c.o.Status(built.view, state.Ledger)
+		built.Shortages = built.status.ShortagesByPair()
 		c.newestStatus.Store(built)
 		return built
 	})

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/view"
 )
@@ -30,7 +31,7 @@ func TestStatusIsSharedOnlyWhileNothingChanges(t *testing.T) {
 		Inputs: func() view.Inputs {
 			return view.Inputs{Members: []ft.Member{{Host: "host-a", State: ft.StateAlive, LastSeen: now}}}
 		},
-		Status: func(ft.View, ledger.Ledger) ft.Status { builds++; return ft.Status{} },
+		Status: func(ft.View, ledger.Ledger) overview.Status { builds++; return overview.Status{} },
 	})
 	c.Begin(1)
 	report := ft.Report{Availability: ft.Availability{Host: "host-a"}, GuestsKnown: true, Guests: make([]ft.Guest, 400)}

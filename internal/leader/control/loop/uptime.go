@@ -25,7 +25,7 @@ func (c *Core) RecordUptime(ctx context.Context) (pause time.Duration) {
 		return 0
 	}
 	whole := c.sharedStatus(0)
-	if entry, ok := uptimerecord.Update(whole.at, whole.state, &whole.view, &whole.Status); ok && whole.view.Majority {
+	if entry, ok := uptimerecord.Update(whole.at, whole.state, &whole.view, &whole.status); ok && whole.view.Majority {
 		if err := c.Write(ctx, entry); err != nil {
 			c.log.Debug().Err(err).Msg("the record of the guests is not up to date")
 		}

@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/leader/control/loop"
 	"ftagent/internal/monitor/notify"
 	"ftagent/internal/monitor/summary"
@@ -37,7 +38,7 @@ type Notifier struct {
 	ownReceivers *notify.Receivers
 	cluster      *membership.Cluster
 	lead         *loop.Core
-	status       func(context.Context) (ft.Status, error)
+	status       func(context.Context) (overview.Status, error)
 	clientOf     func(ft.HostID) *api.Client
 	log          zerolog.Logger
 	rotation     atomic.Uint32 // rotation lets send start with a different fallback host each time.
@@ -46,7 +47,7 @@ type Notifier struct {
 	mu        sync.Mutex
 	checkedAt time.Time // checkedAt is when the cache was last updated.
 	problems  []ft.Condition
-	guests    *ft.GuestCount
+	guests    *overview.GuestCount
 	err       error
 }
 
@@ -57,7 +58,7 @@ type Options struct {
 	// Receivers are this host's receivers of notifications.
 	Receivers *notify.Receivers
 	// Status returns the status of the cluster, or an error if this host does not lead.
-	Status func(context.Context) (ft.Status, error)
+	Status func(context.Context) (overview.Status, error)
 	// ClientOf returns an API client for another host.
 	ClientOf func(ft.HostID) *api.Client
 	Log      zerolog.Logger
@@ -73,7 +74,7 @@ var errUnsettled = errors.New("not every host has reported to the leader")
 
 // conditions returns the cluster's current conditions and its numbers of guests. It returns an error if this host does not
 // lead, or if the conditions are not known yet.
-func (n *Notifier) conditions(ctx context.Context) ([]ft.Condition, *ft.GuestCount, error) {
+func (n *Notifier) conditions(ctx context.Context) ([]ft.Condition, *overview.GuestCount, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if now := time.Now(); now.Sub(n.checkedAt) >= notifyCheckInterval/2 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/uptime"
 )
 
@@ -15,10 +16,10 @@ const day = 24 * time.Hour
 
 // Cluster returns the record of some guests for a number of days until now, and their status. Each guest has one outage in
 // every 30 days, and so has the whole site. In each group of eight guests, some have further trouble.
-func Cluster(guests, days int, now time.Time) (uptime.Record, *ft.Status) {
+func Cluster(guests, days int, now time.Time) (uptime.Record, *overview.Status) {
 	now = now.Truncate(time.Second).UTC()
 	record := uptime.Record{Began: now.Add(-time.Duration(days) * day), Confirmed: now}
-	status := &ft.Status{}
+	status := &overview.Status{}
 	names := []string{"web", "müller-db", "mail", "build-1", "Windows 10", "customer-portal-db-01", "ldap", "template"}
 	for i := range guests {
 		name := names[i%len(names)]
@@ -27,13 +28,13 @@ func Cluster(guests, days int, now time.Time) (uptime.Record, *ft.Status) {
 		}
 		g := &uptime.Guest{Identity: uptime.Identity{ID: fmt.Sprintf("uuid-%05d", i), Name: name}, Began: record.Began}
 		g.Current = uptime.Period{State: uptime.Protected, From: now.Add(-time.Hour)}
-		s := ft.GuestStatus{Name: name, UUID: g.ID, State: ft.ServiceRunning, Protection: ft.ProtectionLevelNone}
+		s := overview.GuestStatus{Name: name, UUID: g.ID, State: overview.ServiceRunning, Protection: overview.ProtectionLevelNone}
 		switch i % len(names) {
 		case 3:
 			g.Current = uptime.Period{State: uptime.Unprotected, From: g.Began}
 		case 7:
 			g.Current = uptime.Period{State: uptime.Stopped, From: g.Began}
-			s.State = ft.ServiceOff
+			s.State = overview.ServiceOff
 		default:
 			addPeriods(g, i, now)
 			protect(g, &s, i, now)
@@ -62,8 +63,8 @@ func addPeriods(g *uptime.Guest, i int, now time.Time) {
 }
 
 // protect gives a guest a replica, and most guests hourly backups.
-func protect(g *uptime.Guest, s *ft.GuestStatus, i int, now time.Time) {
-	s.Kind, s.Protection = ft.MechanismMirror.String(), ft.ProtectionLevelProtected
+func protect(g *uptime.Guest, s *overview.GuestStatus, i int, now time.Time) {
+	s.Kind, s.Protection = ft.MechanismMirror.String(), overview.ProtectionLevelProtected
 	s.Verified = &ft.Verification{Ended: now.Add(-time.Duration(i%7) * day)}
 	s.TestBoot = &ft.TestBootOutcome{At: now.Add(-2 * day)}
 	if i%8 == 6 {

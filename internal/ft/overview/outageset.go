@@ -1,8 +1,10 @@
-package ft
+package overview
 
 import (
 	"fmt"
 	"slices"
+
+	"ftagent/internal/ft"
 )
 
 // This file is the part of the outage prediction (see outage.go) for guests with several replicas. Such a guest has the data to
@@ -10,7 +12,7 @@ import (
 // the functions here warn if the voters would not survive the same loss.
 
 // SecondaryHosts returns the hosts of all secondaries of a pair.
-func (l *PairStatus) SecondaryHosts() (all []HostID) {
+func (l *PairStatus) SecondaryHosts() (all []ft.HostID) {
 	for _, o := range l.Secondaries {
 		all = append(all, o.Host)
 	}
@@ -19,13 +21,13 @@ func (l *PairStatus) SecondaryHosts() (all []HostID) {
 
 // Lags reports whether the replica on host h is not in sync, so that it could not take over. It is always false for a guest
 // that has only ever had one replica, because its status lists no individual replicas.
-func (l *PairStatus) Lags(h HostID) bool {
+func (l *PairStatus) Lags(h ft.HostID) bool {
 	return l.Protection != nil && len(l.Protection.Replicas) > 0 && !l.Protection.ReplicaOn(h).InSync
 }
 
 // secondarySurvives reports whether a secondary that does not lag remains after the loss of the hosts for which gone is true.
-func (l *PairStatus) secondarySurvives(gone func(HostID) bool) bool {
-	return slices.ContainsFunc(l.SecondaryHosts(), func(h HostID) bool { return !gone(h) && !l.Lags(h) })
+func (l *PairStatus) secondarySurvives(gone func(ft.HostID) bool) bool {
+	return slices.ContainsFunc(l.SecondaryHosts(), func(h ft.HostID) bool { return !gone(h) && !l.Lags(h) })
 }
 
 // VoterRisk describes a double failure that one of the guests has enough replicas to survive, but that would leave the voters
@@ -36,7 +38,7 @@ func (s *Status) VoterRisk(guests ...PairStatus) string { return s.voterRisk(gue
 // AvoidableVoterRisk is like VoterRisk, but ignores the loss of two fault domains if the cluster has at most three. The voters
 // could survive that only if most of them were in the third domain.
 func (s *Status) AvoidableVoterRisk(guests ...PairStatus) string {
-	domains := map[Domain]bool{}
+	domains := map[ft.Domain]bool{}
 	for i := range s.Hosts {
 		domains[s.Hosts[i].FaultDomain] = true
 	}
@@ -50,15 +52,15 @@ func (s *Status) voterRisk(guests []PairStatus, includeDomains bool) string {
 	}
 	hosts := s.HostsByName()
 	voters := s.Failover.Voters
-	hostName := func(h HostID) string { return string(h) }
-	domainName := func(h HostID) string {
+	hostName := func(h ft.HostID) string { return string(h) }
+	domainName := func(h ft.HostID) string {
 		if hosts[h] == nil || hosts[h].FaultDomain == "" {
 			return hostName(h)
 		}
 		return fmt.Sprintf("%v %s", s.Level, hosts[h].FaultDomain)
 	}
 	// Each function names the unit that fails together with a host: first the host alone, then its fault domain.
-	failureUnits := []func(HostID) string{hostName}
+	failureUnits := []func(ft.HostID) string{hostName}
 	if includeDomains {
 		failureUnits = append(failureUnits, domainName)
 	}
@@ -71,7 +73,7 @@ func (s *Status) voterRisk(guests []PairStatus, includeDomains bool) string {
 			replicas := g.SecondaryHosts()
 			for _, r := range replicas {
 				guestUnit, replicaUnit := unitOf(g.Primary.Host), unitOf(r)
-				gone := func(h HostID) bool { return unitOf(h) == guestUnit || unitOf(h) == replicaUnit }
+				gone := func(h ft.HostID) bool { return unitOf(h) == guestUnit || unitOf(h) == replicaUnit }
 				lost, tooMany := VotersLost(voters, hosts, gone)
 				if guestUnit != replicaUnit && tooMany && countLost(replicas, hosts, gone) < len(replicas) {
 					return fmt.Sprintf("%s does not fail over if both %s and %s fail, because %d of %d voters would be lost; see ftctl voters",
@@ -85,15 +87,15 @@ func (s *Status) voterRisk(guests []PairStatus, includeDomains bool) string {
 
 // VotersLost counts the voters that are dead or for which gone is true, and reports whether the others are too few for a
 // majority.
-func VotersLost(voters []HostID, hosts map[HostID]*HostStatus, gone func(HostID) bool) (lost int, tooMany bool) {
+func VotersLost(voters []ft.HostID, hosts map[ft.HostID]*HostStatus, gone func(ft.HostID) bool) (lost int, tooMany bool) {
 	lost = countLost(voters, hosts, gone)
 	return lost, 2*lost >= len(voters)
 }
 
 // countLost counts the candidates that are dead or for which gone is true.
-func countLost(candidates []HostID, hosts map[HostID]*HostStatus, gone func(HostID) bool) (lost int) {
+func countLost(candidates []ft.HostID, hosts map[ft.HostID]*HostStatus, gone func(ft.HostID) bool) (lost int) {
 	for _, h := range candidates {
-		if gone(h) || hosts[h] != nil && hosts[h].State == StateDead {
+		if gone(h) || hosts[h] != nil && hosts[h].State == ft.StateDead {
 			lost++
 		}
 	}

@@ -1,11 +1,13 @@
-package ft
+package overview
+
+import "ftagent/internal/ft"
 
 // HostStatus is one host in the output of `ftctl hosts`.
 type HostStatus struct {
-	Host
+	ft.Host
 	// The host's labels down to the level of policy.separation, such as dc1/r2. It is empty if the host has none, and such a
 	// host is never a destination.
-	FaultDomain Domain `json:"fault_domain"`
+	FaultDomain ft.Domain `json:"fault_domain"`
 	// The host's free resources as one number, weighted by policy.weights. A higher value means more free capacity.
 	RA float64 `json:"ra"`
 	// The host is shutting down, or has gone offline in a shutdown during the last two minutes.
@@ -17,7 +19,7 @@ type HostStatus struct {
 	LocalNetworks map[string][]string `json:"local_networks,omitempty"`
 	// How the host's memory and vCPUs are divided. Omitted if its capacity is unknown.
 	Usage *HostUsage `json:"usage,omitempty"`
-	HostFacts
+	ft.HostFacts
 	Primaries   int `json:"primaries"`   // number of primaries on the host
 	Secondaries int `json:"secondaries"` // number of secondaries on the host
 	// Number of running guests on the host that are not in a pair, or that no pair shows because another guest has the same
@@ -44,5 +46,41 @@ func (s *Status) CountInstances() {
 				hosts[p.Host].Secondaries++
 			}
 		}
+	}
+}
+
+// CountOthers sets HostStatus.Others for each host that has a recent report in v, the leader's view of the cluster. It counts
+// the active guests that the status does not show as part of a pair. Such a guest may still have pair metadata: another guest
+// may have the same role, it may be an old primary after a failover, or only a newer version may understand the metadata.
+//
+// The destination domain of a migration is not counted, because the guest is still on the source host. A replica of a mirrored
+// guest, such as a stale one, is not counted either, unless a user has started it. Nor is a guest of a rehearsal, whose loss costs nothing.
+func (s *Status) CountOthers(v *ft.View) {
+	shown := make(map[ft.Instance]bool, 2*len(s.Pairs))
+	for i := range s.Pairs {
+		for _, instance := range []*InstanceStatus{s.Pairs[i].Primary, s.Pairs[i].FirstSecondary()} {
+			if instance != nil {
+				shown[ft.Instance{Host: instance.Host, UUID: instance.UUID}] = true
+			}
+		}
+	}
+	for i := range s.Hosts {
+		hostView := v.Host(s.Hosts[i].Name)
+		if hostView == nil || !hostView.Fresh {
+			continue
+		}
+		count := 0
+		for j := range hostView.Guests {
+			g := &hostView.Guests[j]
+			arriving := g.Pair != nil && g.State == ft.GuestIncoming
+			replica := g.IsReplica() && g.Pair.Mechanism.Has(ft.DiskReplica)
+			if arriving || replica || g.IsRehearsed() {
+				continue
+			}
+			if g.State.Active() && !shown[ft.Instance{Host: hostView.Host, UUID: g.UUID}] {
+				count++
+			}
+		}
+		s.Hosts[i].Others = &count
 	}
 }

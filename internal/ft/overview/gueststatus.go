@@ -1,6 +1,10 @@
-package ft
+package overview
 
-import "time"
+import (
+	"time"
+
+	"ftagent/internal/ft"
+)
 
 // GuestStatus is the leader's assessment of one guest, as shown by `ftctl guests`, in the web UI and in the metrics. A pair
 // counts as one guest. Newer agents may send values that are not listed here.
@@ -17,33 +21,33 @@ type GuestStatus struct {
 	Kind       string          `json:"kind,omitempty"`    // `mirror`, `colo`, `replicated` or `group`. Omitted if the guest has no protection.
 	Pair       string          `json:"pair,omitempty"`    // the guest's pair, if it is in one
 	Group      string          `json:"group,omitempty"`   // the guest's group, if it is not in a pair
-	Host       HostID          `json:"host,omitempty"`    // the host on which the guest runs or was last seen, if known
-	Replica    HostID          `json:"replica,omitempty"` // the host of the guest's replica or secondary, if it has one
+	Host       ft.HostID       `json:"host,omitempty"`    // the host on which the guest runs or was last seen, if known
+	Replica    ft.HostID       `json:"replica,omitempty"` // the host of the guest's replica or secondary, if it has one
 	// PreferredHost is where the guest should normally run. Omitted unless the guest is mirrored or a COLO pair.
-	PreferredHost HostID `json:"preferred_host,omitempty"`
+	PreferredHost ft.HostID `json:"preferred_host,omitempty"`
 	// Failback is the latest request to return the guest to its preferred host. Omitted if there was none.
-	Failback Failback `json:"failback,omitzero"`
+	Failback ft.Failback `json:"failback,omitzero"`
 	// FailbackDetail is what an open failback is doing, or why `auto.failback` does not return the guest now, in a sentence.
 	// Omitted if the guest is only waiting for its turn, or if no failback is expected.
 	FailbackDetail string `json:"failback_detail,omitempty"`
 	// AllowedHosts lists the hosts and labels to which the guest and its replicas are restricted. Omitted if all hosts are allowed.
-	AllowedHosts AllowedHosts `json:"allowed_hosts,omitempty"`
+	AllowedHosts ft.AllowedHosts `json:"allowed_hosts,omitempty"`
 	// Method is how QEMU mirrors the guest's writes: `quorum`, or `job` where the quorum driver is not allowed. Omitted if
 	// writes are not mirrored or the method is unknown.
-	Method Method `json:"method,omitempty"`
+	Method ft.Method `json:"method,omitempty"`
 	// Wanted is the desired number of replicas. Omitted if the number is one and has never been higher.
 	Wanted int `json:"replicas_wanted,omitempty"`
 	// Replicas lists the replicas of a guest that has `replicas_wanted`, including one that is being created. The first is on
 	// the host `replica`. The guest is `protected` as long as one replica is in sync.
-	Replicas []ReplicaStatus `json:"replicas,omitempty"`
+	Replicas []ft.ReplicaStatus `json:"replicas,omitempty"`
 	// ReplicaImages lists the images of the guest's replicas. Omitted if it has none.
-	ReplicaImages []ReplicaImage `json:"replica_images,omitempty"`
+	ReplicaImages []ft.ReplicaImage `json:"replica_images,omitempty"`
 	// DataGiB is the amount of data that a new replica of a mirrored guest must receive, in GiB. Omitted if it is zero or
 	// unknown.
 	DataGiB float64 `json:"data_gib,omitempty"`
 	// Copies lists the hosts that are not lost and have the current data of a mirrored guest that is shut off. Omitted for
 	// other guests, and if all disks are on shared storage.
-	Copies []HostID `json:"copies,omitzero"`
+	Copies []ft.HostID `json:"copies,omitzero"`
 	// Rule is the progress of the standing rule that matches the guest. Omitted if no rule matches, or if the guest has already
 	// had a replica.
 	Rule *RuleProgress `json:"rule,omitempty"`
@@ -54,7 +58,7 @@ type GuestStatus struct {
 	Planned bool `json:"planned,omitempty"`
 	// SwitchingTo is the destination of a switchover, until both hosts have reported their new roles. Omitted if there is no
 	// switchover or its replication is not healthy.
-	SwitchingTo HostID `json:"switching_to,omitempty"`
+	SwitchingTo ft.HostID `json:"switching_to,omitempty"`
 	// FailedOver is the failover that brought the guest to its current host. Omitted if it got there in another way.
 	FailedOver *FailedOver `json:"failed_over,omitempty"`
 	// Whether the guest starts with its host. Omitted if unknown. For a guest that is neither mirrored nor COLO, only true is
@@ -82,7 +86,7 @@ type GuestStatus struct {
 	StartError string `json:"start_error,omitempty"`
 	// Cause is the host whose loss, or whose relay, causes the problem in `reason`. Omitted if the problem lies with the guest
 	// itself.
-	Cause HostID `json:"cause,omitempty"`
+	Cause ft.HostID `json:"cause,omitempty"`
 	// Lost is set if no live host has a usable copy, and describes the conditions for a restore. Omitted if a usable copy
 	// exists, or if no archive can have restore points of the guest.
 	Lost *LostGuest `json:"lost,omitempty"`
@@ -94,12 +98,12 @@ type GuestStatus struct {
 	LagS float64    `json:"lag_s,omitempty"`
 	Sync *GuestSync `json:"sync,omitempty"` // Sync is the progress of the new replica. Omitted if none is being created or the progress is unknown.
 	// Verified is the last verification of the replica against the guest's disks. Omitted if there was none.
-	Verified *Verification `json:"verified,omitempty"`
+	Verified *ft.Verification `json:"verified,omitempty"`
 	// TestBoot is the last scheduled test boot from a replica. Omitted if there was none.
-	TestBoot *TestBootOutcome `json:"test_boot,omitempty"`
+	TestBoot *ft.TestBootOutcome `json:"test_boot,omitempty"`
 	// Archived summarises the guest's restore points on each archive that may read the guest. Omitted if there is no such
 	// archive.
-	Archived []Archived `json:"archived,omitempty"`
+	Archived []ft.Archived `json:"archived,omitempty"`
 	// NoPoints is why the guest gets no restore points, in a sentence. Omitted if an archive may read the guest, or if the
 	// cluster has no archive.
 	NoPoints string `json:"no_points,omitempty"`
@@ -110,7 +114,7 @@ type GuestStatus struct {
 	NoClients bool `json:"no_clients,omitempty"`
 	// AddressHooks has the state of the guest's address hook on its host and on the hosts of its replicas. Omitted if none of
 	// these hosts has a hook for the guest.
-	AddressHooks []AddressHook `json:"address_hooks,omitempty"`
+	AddressHooks []ft.AddressHook `json:"address_hooks,omitempty"`
 	// IfLost is what would happen if the guest's host failed now. Omitted if the guest is not running.
 	IfLost IfLost `json:"if_host_dies,omitzero"`
 }
@@ -118,14 +122,14 @@ type GuestStatus struct {
 // Called returns the name that messages use for the guest. A replicated pair is shown under the pair name, which does not
 // change in a failover.
 func (g *GuestStatus) Called() string {
-	if g.Kind == MechanismReplicated.String() && g.Pair != "" {
+	if g.Kind == ft.MechanismReplicated.String() && g.Pair != "" {
 		return g.Pair
 	}
 	return g.Name
 }
 
 // LosesData reports whether the guest is shut off and all of its Copies are on hosts for which lost is true.
-func (g *GuestStatus) LosesData(lost func(HostID) bool) bool {
+func (g *GuestStatus) LosesData(lost func(ft.HostID) bool) bool {
 	for _, host := range g.Copies {
 		if !lost(host) {
 			return false
@@ -136,7 +140,7 @@ func (g *GuestStatus) LosesData(lost func(HostID) bool) bool {
 
 // FailedOver is a failover that has succeeded.
 type FailedOver struct {
-	From HostID    `json:"from,omitempty"` // the guest's previous host, if known
+	From ft.HostID `json:"from,omitempty"` // the guest's previous host, if known
 	At   time.Time `json:"at"`             // when the failover ended, by the leader's clock
 	// The guest was started from an outdated replica, so it may have lost writes.
 	Outdated bool `json:"outdated,omitempty"`
@@ -221,8 +225,8 @@ const (
 
 // Command is a command for an operator to run.
 type Command struct {
-	Line string `json:"command"`      // the shell command, with names quoted
-	On   HostID `json:"on,omitempty"` // On is the host on which to run the command. Omitted if any host will do.
+	Line string    `json:"command"`      // the shell command, with names quoted
+	On   ft.HostID `json:"on,omitempty"` // On is the host on which to run the command. Omitted if any host will do.
 }
 
 // GuestSync is the progress of a resync.
@@ -271,13 +275,13 @@ const (
 // secondarySurvives says whether a secondary survives the loss.
 func (l *PairStatus) FailureImpact(secondarySurvives bool) FailureImpact {
 	switch {
-	case !secondarySurvives, !l.Protection.canTakeOver():
+	case !secondarySurvives, !l.Protection.CanTakeOver():
 		return ImpactLost
 	case l.Protection != nil && (l.Protection.Unready != "" || l.Protection.NeedsForce):
 		return ImpactLost
-	case l.Mechanism.Has(DiskReplica):
+	case l.Mechanism.Has(ft.DiskReplica):
 		return ImpactRestarts
-	case l.Mechanism.Has(LockStep):
+	case l.Mechanism.Has(ft.LockStep):
 		return ImpactContinues
 	case l.Promotes:
 		return ImpactPromoted
@@ -285,37 +289,23 @@ func (l *PairStatus) FailureImpact(secondarySurvives bool) FailureImpact {
 	return ImpactManual
 }
 
-// GuestCount counts the guests of a cluster. The first number is the total, and each guest is included in exactly one of the
-// others.
-type GuestCount struct {
-	Guests      int `json:"guests"`       // all guests
-	Down        int `json:"down"`         // guests that should be running but are not
-	Unknown     int `json:"unknown"`      // guests that no host reports, and whose hosts are not lost
-	Degraded    int `json:"degraded"`     // running guests whose protection has a problem
-	Syncing     int `json:"syncing"`      // running guests whose replicas are being created
-	Suspended   int `json:"suspended"`    // running guests that have no replica for a set time
-	Unprotected int `json:"unprotected"`  // running guests without protection
-	Ignored     int `json:"ignored"`      // running guests without protection that match `ignore` of `protect`
-	StandbyOnly int `json:"standby_only"` // running guests with a secondary that no program is known to promote
-	Protected   int `json:"protected"`    // running guests that are protected
-	Paused      int `json:"paused"`       // guests that an administrator has paused, or that are suspended
-	Off         int `json:"off"`          // guests that were shut off or saved on purpose
-	// Warn is true if guests without protection cause a warning (protect.warn_unprotected).
-	Warn bool `json:"warn_unprotected,omitempty"`
-	// Partial is the reason why `guests` counts only guests in pairs and groups: the data comes from a snapshot. Omitted if all
-	// guests are counted.
-	Partial string `json:"partial,omitempty"`
-	// Unheard lists the hosts that have not reported to the current leader, for example because they were lost together with
-	// the previous leader. Omitted if there are no such hosts.
-	Unheard []UnheardHost `json:"unheard,omitempty"`
+// Address returns the facts about the guest's address.
+func (g *GuestStatus) Address() ft.GuestAddress {
+	a := ft.GuestAddress{NoClients: g.NoClients, LocalNetworks: g.LocalNetworks, Hosts: []ft.HostID{g.Host}, Hooks: g.AddressHooks}
+	for _, r := range g.Replicas {
+		a.Hosts = append(a.Hosts, r.Host)
+	}
+	if g.Replica != "" && len(g.Replicas) == 0 {
+		a.Hosts = append(a.Hosts, g.Replica)
+	}
+	return a
 }
 
-// UnheardHost is a host that has not reported to the current leader, so that the leader knows its guests only from the cluster state.
-type UnheardHost struct {
-	Host  HostID  `json:"host"`  // the host's name
-	State Service `json:"state"` // State is the state under which the host's guests are counted: `down` if the host is dead, otherwise `unknown`.
-	// The number of unprotected guests that ran on the host according to its last gossip message, and are not listed. Omitted if zero or unknown.
-	Guests int `json:"guests,omitempty"`
-	// Remembered is true if the cluster state has all guests of the host, so that they are listed although it has not reported.
-	Remembered bool `json:"remembered,omitempty"`
+// RuleProgress is what a standing rule does about a guest that matches it and has had no replica yet.
+type RuleProgress struct {
+	Pattern string `json:"pattern"` // the rule's pattern
+	// `left-out`: rules do not apply to this kind of guest; `waiting`: its protection begins later; `copying`: its first
+	// replica is being created; `refused`: it cannot be protected, which causes a warning; `exempt`: an operator has
+	// unprotected it.
+	Stage ft.RuleStage `json:"stage"`
 }

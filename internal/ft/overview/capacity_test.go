@@ -1,9 +1,10 @@
-package ft_test
+package overview_test
 
 import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/overview"
 )
 
 func TestTheDiskReserveIsPartOfWhatIsNotFree(t *testing.T) {
@@ -12,7 +13,7 @@ func TestTheDiskReserveIsPartOfWhatIsNotFree(t *testing.T) {
 	stopped.State = ft.GuestShutOff
 	thick := ft.Guest{State: ft.GuestRunning, CopyGiB: 50, Demand: ft.Resources{DiskGiB: 50}}
 	for free, want := range map[int64]int64{500: 12, 995: 5} {
-		h := ft.HostStatus{Host: ft.Host{Capacity: ft.Resources{DiskGiB: 1000}, Free: ft.Resources{DiskGiB: free}}, Usage: &ft.HostUsage{}}
+		h := overview.HostStatus{Host: ft.Host{Capacity: ft.Resources{DiskGiB: 1000}, Free: ft.Resources{DiskGiB: free}}, Usage: &overview.HostUsage{}}
 		h.CountDiskReserve([]ft.Guest{thin, thin, stopped, thick})
 		if got := h.Usage.ReservedDiskGiB; got != want {
 			t.Errorf("with %d GiB free, got %d GiB, want %d GiB", free, got, want)

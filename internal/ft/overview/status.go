@@ -1,4 +1,6 @@
-package ft
+package overview
+
+import "ftagent/internal/ft"
 
 // This file defines the cluster status, which the leader computes and which ftctl, the web UI and the metrics display. A pair
 // is a protected guest: a primary, and a secondary (or replica) that can take over. These two are its instances. The pair is
@@ -14,10 +16,10 @@ type Losses struct {
 
 // Status is the output of `ftctl status` (docs/formats.md, "Status").
 type Status struct {
-	Version int     `json:"version"`
-	Leader  *HostID `json:"leader"` // the leader; null with --from-dump
+	Version int        `json:"version"`
+	Leader  *ft.HostID `json:"leader"` // the leader; null with --from-dump
 	// Number of the leader's term, which grows with each election; 0 with --from-dump.
-	Term     Term    `json:"term"`
+	Term     ft.Term `json:"term"`
 	ViewAgeS float64 `json:"view_age_s"` // age of the oldest report of an alive host, in seconds
 	// True if the leader has received a report from every alive host, and most voters are alive. Otherwise the information
 	// about pairs may be incomplete.
@@ -25,10 +27,10 @@ type Status struct {
 	Unsettled string `json:"unsettled,omitempty"` // why the status is not settled
 	// The level at which the fault domains of a pair's instances must differ (policy.separation). All fault domains in the
 	// status are at this level.
-	Level   Level        `json:"level"`
-	Summary Compliance   `json:"summary"` // number of pairs by status
-	Losses  Losses       `json:"losses"`  // what was lost with dead hosts
-	Matrix  StatusMatrix `json:"matrix"`  // number of pairs by fault domain
+	Level   ft.Level      `json:"level"`
+	Summary ft.Compliance `json:"summary"` // number of pairs by status
+	Losses  Losses        `json:"losses"`  // what was lost with dead hosts
+	Matrix  StatusMatrix  `json:"matrix"`  // number of pairs by fault domain
 	// Keys are the other labels in which the hosts of a pair's instances must differ.
 	Keys  []KeyStatus  `json:"keys,omitempty"`
 	Hosts []HostStatus `json:"hosts"` // every host that the leader knows, by name
@@ -38,22 +40,22 @@ type Status struct {
 	Guests     []GuestStatus `json:"guests,omitempty"` // every guest, the worst first
 	// The protected guests that an administrator has deleted, and whose replicas are still kept. They are not included in any
 	// other list or count.
-	Deleted []DeletedGuest `json:"deleted,omitempty"`
+	Deleted []ft.DeletedGuest `json:"deleted,omitempty"`
 	// The stale copies of guests on reachable hosts, sorted by name and host.
 	StaleCopies []StaleCopy `json:"leftovers,omitempty"`
 	// The resyncs of new replicas that are in progress or planned. Omitted if there are none.
 	Rebuilding *Rebuilding `json:"rebuilding,omitempty"`
 	// The archives that pull restore points, by name.
-	Archives []Archive `json:"archives,omitempty"`
+	Archives []ft.Archive `json:"archives,omitempty"`
 	// The guests that are being restored from an archive, sorted by name.
-	Restores []RestoreProgress `json:"restores,omitempty"`
+	Restores []ft.RestoreProgress `json:"restores,omitempty"`
 	// The guests of a rehearsal (`ftctl restore --isolated`), sorted by name. They are not among `guests`.
 	Rehearsal []RehearsedGuest `json:"rehearsal,omitempty"`
 	// The groups, of which a certain number of guests must survive the loss of any one fault domain.
-	Groups   []GroupStatus `json:"groups,omitempty"`
-	Alarms   []Alarm       `json:"alarms"`             // the problems that need an operator's attention; empty if there are none
-	Run      *RunSummary   `json:"run,omitempty"`      // the current run of a plan, or the last one
-	Controls *Controls     `json:"switches,omitempty"` // the settings that operators have made; an expired pause is omitted
+	Groups   []GroupStatus  `json:"groups,omitempty"`
+	Alarms   []ft.Alarm     `json:"alarms"`             // the problems that need an operator's attention; empty if there are none
+	Run      *ft.RunSummary `json:"run,omitempty"`      // the current run of a plan, or the last one
+	Controls *ft.Controls   `json:"switches,omitempty"` // the settings that operators have made; an expired pause is omitted
 	// The automatic mode, and what prevents it from acting. Omitted with --from-dump.
 	Auto *AutoStatus `json:"auto,omitempty"`
 	// Set while the mass-failure brake is engaged, which stops all moves and new replicas after many hosts were lost at once.
@@ -64,17 +66,17 @@ type Status struct {
 	// The number of replicas that a new mirrored guest gets (protect.replicas). Omitted if it is one.
 	DefaultReplicas int `json:"default_replicas,omitempty"`
 	// The kind of protection that `ftctl protect` uses without `--kind` (protect.kind): `mirror` or `colo`. Omitted if unknown.
-	DefaultKind Mechanism `json:"default_kind,omitzero"`
+	DefaultKind ft.Mechanism `json:"default_kind,omitzero"`
 	// The number of seconds for which a guest waits for the guests that it starts after (protect.after_timeout). Omitted if no
 	// guest starts after another.
 	AfterTimeoutS int64 `json:"after_timeout_s,omitempty"`
 	// The standing rules. The first one that matches a guest applies. Omitted if there are none.
-	Rules []StandingRule `json:"rules,omitempty"`
+	Rules []ft.StandingRule `json:"rules,omitempty"`
 	// True if all voters are upgraded, so that `ftctl cluster finish-upgrade` can move the cluster state to the new version.
 	CanFinishUpgrade bool `json:"can_finish_upgrade,omitempty"`
 	// The total size of the additional mirrored guests, with one replica each, that the cluster can hold and still survive the
 	// loss of any one fault domain.
-	Headroom *Compute `json:"headroom,omitempty"`
+	Headroom *ft.Compute `json:"headroom,omitempty"`
 	// WorstLoss is the effect of losing the fault domain whose loss would be worst. Omitted if no guest would stop.
 	WorstLoss *Outage `json:"worst_loss,omitempty"`
 }
@@ -98,24 +100,24 @@ type KeyStatus struct {
 
 // StatusMatrix is the current FDMatrix.
 type StatusMatrix struct {
-	Domains []Domain `json:"domains"` // the fault domains, in the order of the rows and columns
+	Domains []ft.Domain `json:"domains"` // the fault domains, in the order of the rows and columns
 	// Number of pairs by fault domain: one row per domain of the primary, one column per domain of the
 	// secondary.
 	Cells [][]int `json:"cells"`
 }
 
-// KnownDomains returns the fault domain of each host in s.Hosts at the policy's level. See the function KnownDomains.
-func (s *Status) KnownDomains() []Domain {
-	hosts := make([]Host, len(s.Hosts))
+// KnownDomains returns the fault domain of each host in s.Hosts at the policy's level. See ft.KnownDomains.
+func (s *Status) KnownDomains() []ft.Domain {
+	hosts := make([]ft.Host, len(s.Hosts))
 	for i := range s.Hosts {
 		hosts[i] = s.Hosts[i].Host
 	}
-	return KnownDomains(hosts, s.Level)
+	return ft.KnownDomains(hosts, s.Level)
 }
 
 // DomainsByHost returns the result of KnownDomains as a map by host name.
-func (s *Status) DomainsByHost() map[HostID]Domain {
-	all := make(map[HostID]Domain, len(s.Hosts))
+func (s *Status) DomainsByHost() map[ft.HostID]ft.Domain {
+	all := make(map[ft.HostID]ft.Domain, len(s.Hosts))
 	for i, d := range s.KnownDomains() {
 		all[s.Hosts[i].Name] = d
 	}
@@ -123,13 +125,13 @@ func (s *Status) DomainsByHost() map[HostID]Domain {
 }
 
 // DeadVoters returns the voters that are dead or forgotten.
-func (s *Status) DeadVoters() (dead []HostID) {
+func (s *Status) DeadVoters() (dead []ft.HostID) {
 	if s.Failover == nil {
 		return nil
 	}
 	hosts := s.HostsByName()
 	for _, h := range s.Failover.Voters {
-		if hosts[h] != nil && hosts[h].State == StateDead {
+		if hosts[h] != nil && hosts[h].State == ft.StateDead {
 			dead = append(dead, h)
 		}
 	}
@@ -138,12 +140,12 @@ func (s *Status) DeadVoters() (dead []HostID) {
 
 // HostsByName returns the hosts by name. It includes a voter that the status does not list as a dead host, if that voter is
 // forgotten or the leader has had time to discover it. Gossip does not tell an agent of a host that died before the agent started.
-func (s *Status) HostsByName() map[HostID]*HostStatus {
-	all := make(map[HostID]*HostStatus, len(s.Hosts))
+func (s *Status) HostsByName() map[ft.HostID]*HostStatus {
+	all := make(map[ft.HostID]*HostStatus, len(s.Hosts))
 	if s.Failover != nil {
 		for _, h := range s.Failover.Voters {
 			if s.Settled || s.Controls != nil && s.Controls.Forgot(h) {
-				all[h] = &HostStatus{Host: Host{Name: h, State: StateDead}}
+				all[h] = &HostStatus{Host: ft.Host{Name: h, State: ft.StateDead}}
 			}
 		}
 	}
@@ -164,9 +166,9 @@ func (s *Status) PairsByName() map[string]*PairStatus {
 
 // Shown returns the matrix for display. It omits a domain that contains no pairs and whose hosts are all missing a label,
 // because it is then unknown which domain those hosts are really in.
-func (s *Status) Shown() (domains []Domain, cells [][]int) {
-	known := map[Domain]bool{}
-	unsure := map[Domain]bool{}
+func (s *Status) Shown() (domains []ft.Domain, cells [][]int) {
+	known := map[ft.Domain]bool{}
+	unsure := map[ft.Domain]bool{}
 	for i, d := range s.KnownDomains() {
 		known[d] = true
 		unsure[s.Hosts[i].Domain(s.Level)] = d == ""
@@ -193,4 +195,33 @@ func (s *Status) Shown() (domains []Domain, cells [][]int) {
 		cells = append(cells, row)
 	}
 	return domains, cells
+}
+
+// Called returns the name that messages use for the named pair. It returns its argument if the status has no such pair.
+func (s *Status) Called(pair string) string {
+	if pair == "" { // Most events and many conditions name no pair.
+		return ""
+	}
+	for i := range s.Pairs {
+		if s.Pairs[i].Name == pair {
+			return s.Pairs[i].Called()
+		}
+	}
+	return pair
+}
+
+// RehearsedGuest is a guest of the rehearsal on a host.
+type RehearsedGuest struct {
+	Name    string    `json:"name"`              // its name in libvirt
+	UUID    string    `json:"uuid"`              // its UUID, which is not the original's
+	Host    ft.HostID `json:"host"`              // the host of the rehearsal
+	Running bool      `json:"running,omitempty"` // the guest has a process
+}
+
+// Rebuilding summarises the remaining work for all mirrored guests that are getting a new replica.
+type Rebuilding struct {
+	Guests  int     `json:"guests"`   // the number of guests that are getting a replica or are queued for one
+	LeftGiB float64 `json:"left_gib"` // the amount of data that remains to be copied
+	// LeftS is the estimated number of seconds until the last guest has its replica, at the current rates. Omitted if unknown.
+	LeftS float64 `json:"left_s,omitempty"`
 }

@@ -1,9 +1,10 @@
-package ft
+package overview
 
 import (
 	"cmp"
 	"slices"
-	"time"
+
+	"ftagent/internal/ft"
 )
 
 // This file predicts what would happen if some hosts failed now, for the status and for failure drills. It reads only a Status.
@@ -12,16 +13,6 @@ import (
 //
 // There are three kinds of pairs. A mirrored guest restarts from its replica, a COLO guest continues on its secondary, and the
 // secondary of a replicated pair is promoted by a program or by an operator.
-
-// The defaults of failover.fence_after and failover.promote_after, for the configuration and the leader.
-const (
-	DefaultFenceAfter   = 10 * time.Second
-	DefaultPromoteAfter = 20 * time.Second
-)
-
-// FenceMargin is how long the leader waits after the time at which a primary without a majority must have
-// paused its guest. So failover.promote_after must exceed failover.fence_after by more than this.
-const FenceMargin = 5 * time.Second
 
 // FailoverTerms are the leader's failover settings, which determine what happens when a host is lost.
 type FailoverTerms struct {
@@ -38,7 +29,7 @@ type FailoverTerms struct {
 	// (failover.require_watchdog).
 	RequireWatchdog bool `json:"require_watchdog,omitempty"`
 	// The hosts that elect the leader. A failover needs a majority of them.
-	Voters []HostID `json:"voters"`
+	Voters []ft.HostID `json:"voters"`
 }
 
 // Outage is the effect that losing a set of hosts would have on the guests that run there.
@@ -73,7 +64,7 @@ type Outage struct {
 	// Number of groups of which too few members would still run.
 	Groups int `json:"groups,omitempty"`
 	// The work needed to protect the mirrored guests again when the hosts are online again after a crash.
-	CrashCost CrashCost `json:"crash_cost,omitzero"`
+	CrashCost ft.CrashCost `json:"crash_cost,omitzero"`
 }
 
 // Harmed reports whether any guest stops, even for a moment.
@@ -116,8 +107,8 @@ func (s *Status) Paused() bool { return s.Controls != nil && s.Controls.Pause !=
 
 // IfLost returns what would happen to the guest of pair p if the hosts for which lost is true failed, including the guest's own
 // host. hosts is the result of HostsByName.
-func (s *Status) IfLost(hosts map[HostID]*HostStatus, p *PairStatus, lost func(HostID) bool) IfLost {
-	gone := func(h HostID) bool { return lost(h) || hosts[h] != nil && hosts[h].State == StateDead }
+func (s *Status) IfLost(hosts map[ft.HostID]*HostStatus, p *PairStatus, lost func(ft.HostID) bool) IfLost {
+	gone := func(h ft.HostID) bool { return lost(h) || hosts[h] != nil && hosts[h].State == ft.StateDead }
 	result := IfLost{Impact: p.impactWithout(gone)}
 	if result.Impact != ImpactLost && result.Impact != ImpactNoMemory {
 		result.Flaw = p.Flaw
@@ -146,8 +137,8 @@ func (s *Status) IfLost(hosts map[HostID]*HostStatus, p *PairStatus, lost func(H
 
 // OutageOf returns what the loss of some hosts would do, in addition to the hosts that are dead
 // already.
-func (s *Status) OutageOf(hosts []HostID) Outage {
-	return s.OutagesOf([][]HostID{hosts}, nil)[0]
+func (s *Status) OutageOf(hosts []ft.HostID) Outage {
+	return s.OutagesOf([][]ft.HostID{hosts}, nil)[0]
 }
 
 // MemoryCheck reports whether no surviving host has the memory to start a pair's guest after the loss with the given index. If
@@ -156,12 +147,12 @@ type MemoryCheck func(loss int, pair string) (isShort bool)
 
 // OutagesOf returns OutageOf for each of several independent losses. To save time, it evaluates consecutive losses that share
 // no host in a single pass over the pairs.
-func (s *Status) OutagesOf(losses [][]HostID, isShort MemoryCheck) (all []Outage) {
+func (s *Status) OutagesOf(losses [][]ft.HostID, isShort MemoryCheck) (all []Outage) {
 	for len(all) < len(losses) {
-		lossOf := map[HostID]int{}
+		lossOf := map[ft.HostID]int{}
 		n := 0
 		for _, hosts := range losses[len(all):] {
-			if slices.ContainsFunc(hosts, func(h HostID) bool { _, taken := lossOf[h]; return taken }) {
+			if slices.ContainsFunc(hosts, func(h ft.HostID) bool { _, taken := lossOf[h]; return taken }) {
 				break
 			}
 			for _, h := range hosts {
@@ -179,17 +170,17 @@ func (s *Status) OutagesOf(losses [][]HostID, isShort MemoryCheck) (all []Outage
 }
 
 // outages returns the effect of several independent losses. lossOf maps a host to the index of the loss that includes it.
-func (s *Status) outages(lossCount int, lossOf map[HostID]int, isShort MemoryCheck) []Outage {
+func (s *Status) outages(lossCount int, lossOf map[ft.HostID]int, isShort MemoryCheck) []Outage {
 	results := make([]Outage, lossCount)
 	unpaired := make([]int, lossCount)
 	unpairedUnknown := make([]bool, lossCount)
-	dead := map[HostID]bool{}
-	startsAfter := map[HostID]float64{}
+	dead := map[ft.HostID]bool{}
+	startsAfter := map[ft.HostID]float64{}
 	for _, h := range s.HostsByName() {
 		startsAfter[h.Name] = h.StartsAfterS
 		index, lost := lossOf[h.Name]
 		switch {
-		case h.State == StateDead:
+		case h.State == ft.StateDead:
 			dead[h.Name] = true
 		case !lost:
 		case h.Others == nil:
@@ -205,7 +196,7 @@ func (s *Status) outages(lossCount int, lossOf map[HostID]int, isShort MemoryChe
 			continue
 		}
 		index, lost := lossOf[p.Primary.Host]
-		lostWithPrimary := func(h HostID) bool {
+		lostWithPrimary := func(h ft.HostID) bool {
 			loss, included := lossOf[h]
 			return lost && included && loss == index
 		}
@@ -218,7 +209,7 @@ func (s *Status) outages(lossCount int, lossOf map[HostID]int, isShort MemoryChe
 			}
 		}
 		if lost {
-			gone := func(h HostID) bool { return dead[h] || lostWithPrimary(h) }
+			gone := func(h ft.HostID) bool { return dead[h] || lostWithPrimary(h) }
 			// This guest is lost itself, so take it out of the count that is added below.
 			results[index].Paused -= btoi(needsLeader)
 			results[index].addLostPrimary(p, gone, isShort.correct(p.impactWithout(gone), index, p.Name), cmp.Or(p.StartsAfterS, s.Failover.startDelay(startsAfter[p.Primary.Host])))
@@ -240,7 +231,7 @@ func (s *Status) outages(lossCount int, lossOf map[HostID]int, isShort MemoryChe
 		}
 		o.ContinueS = s.Failover.LostAfterS
 		o.StartAgainS = cmp.Or(o.StartAgainS, s.Failover.startDelay(0))
-		o.countVoters(s.Failover.Voters, dead, func(h HostID) bool {
+		o.countVoters(s.Failover.Voters, dead, func(h ft.HostID) bool {
 			loss, lost := lossOf[h]
 			return lost && loss == index
 		})
@@ -249,7 +240,7 @@ func (s *Status) outages(lossCount int, lossOf map[HostID]int, isShort MemoryChe
 }
 
 // lossesOf returns the indexes of the losses that include any of the hosts.
-func lossesOf(hosts []HostID, lossOf map[HostID]int) (all []int) {
+func lossesOf(hosts []ft.HostID, lossOf map[ft.HostID]int) (all []int) {
 	for _, h := range hosts {
 		if index, lost := lossOf[h]; lost && !slices.Contains(all, index) {
 			all = append(all, index)
@@ -260,7 +251,7 @@ func lossesOf(hosts []HostID, lossOf map[HostID]int) (all []int) {
 
 // dependsOnReplica reports whether the pair is a mirrored guest with a replica that could take over.
 func (l *PairStatus) dependsOnReplica() bool {
-	return l.Mechanism.Has(DiskReplica) && len(l.Secondaries) > 0 && l.Protection.canTakeOver()
+	return l.Mechanism.Has(ft.DiskReplica) && len(l.Secondaries) > 0 && l.Protection.CanTakeOver()
 }
 
 // replicaRequired reports whether the guest's writes go through the relay, and so wait for its replica.
@@ -289,11 +280,11 @@ func (isShort MemoryCheck) correct(impact FailureImpact, loss int, pair string) 
 
 // addLostPrimary adds a pair whose primary is lost to the outage. gone is true for the hosts that do not survive, and waitS is the
 // number of seconds until a mirrored guest could start elsewhere.
-func (o *Outage) addLostPrimary(p *PairStatus, gone func(HostID) bool, impact FailureImpact, waitS float64) {
+func (o *Outage) addLostPrimary(p *PairStatus, gone func(ft.HostID) bool, impact FailureImpact, waitS float64) {
 	if p.Protection != nil && p.Protection.CrashCost != nil {
 		o.CrashCost = o.CrashCost.Plus(*p.Protection.CrashCost)
 	}
-	if p.secondarySurvives(gone) && p.Protection != nil && p.Protection.State == ProtectionUnknown {
+	if p.secondarySurvives(gone) && p.Protection != nil && p.Protection.State == ft.ProtectionUnknown {
 		o.Unconfirmed++
 		return
 	}
@@ -318,7 +309,7 @@ func (o *Outage) addLostPrimary(p *PairStatus, gone func(HostID) bool, impact Fa
 }
 
 // countVoters sets VotersLost and NoMajority. If a majority survives, it resets Paused, because no guest then stalls.
-func (o *Outage) countVoters(voters []HostID, dead map[HostID]bool, lost func(HostID) bool) {
+func (o *Outage) countVoters(voters []ft.HostID, dead map[ft.HostID]bool, lost func(ft.HostID) bool) {
 	surviving := 0
 	for _, v := range voters {
 		switch {
@@ -337,7 +328,7 @@ func (o *Outage) countVoters(voters []HostID, dead map[HostID]bool, lost func(Ho
 
 // countBrokenGroup increments Groups in each outage that would leave too few members of the group running. lossOf maps a host
 // to an index in out.
-func (g *GroupStatus) countBrokenGroup(out []Outage, lossOf map[HostID]int) {
+func (g *GroupStatus) countBrokenGroup(out []Outage, lossOf map[ft.HostID]int) {
 	membersLost := map[int]int{}
 	running := 0
 	for i := range g.Members {
@@ -356,21 +347,15 @@ func (g *GroupStatus) countBrokenGroup(out []Outage, lossOf map[HostID]int) {
 	}
 }
 
-// canTakeOver reports whether the secondary can take over with all of the primary's data. It returns true if p is nil, because
-// nothing is then known to prevent it.
-func (p *PairProtection) canTakeOver() bool {
-	return p == nil || p.State.State().HasReplica()
-}
-
 // WorstOutage returns the outage of the fault domain whose loss has the worst effect. It considers the domains at the policy's
 // level and those of the policy's other labels. It returns nil if no such loss stops a guest.
 func (s *Status) WorstOutage() *Outage {
 	worst := s.worstBy(s.Level.String(), s.KnownDomains())
 	for _, k := range s.Keys {
-		values := make([]Domain, len(s.Hosts)) // An entry stays empty if no single domain takes the host down.
+		values := make([]ft.Domain, len(s.Hosts)) // An entry stays empty if no single domain takes the host down.
 		for i := range s.Hosts {
 			if all := s.Hosts[i].Labels.More.Values(k.Key); len(all) == 1 {
-				values[i] = Domain(all[0])
+				values[i] = ft.Domain(all[0])
 			}
 		}
 		o := s.worstBy(k.Key, values)
@@ -383,16 +368,16 @@ func (s *Status) WorstOutage() *Outage {
 
 // worstBy returns the worst outage among the domains of one level or label, or nil if none stops a guest. domainOf holds the
 // domain of each host in s.Hosts, and is empty for a host that is in none.
-func (s *Status) worstBy(name string, domainOf []Domain) *Outage {
-	var domains []Domain
+func (s *Status) worstBy(name string, domainOf []ft.Domain) *Outage {
+	var domains []ft.Domain
 	for i := range s.Hosts {
-		if domainOf[i] != "" && s.Hosts[i].State != StateDead {
+		if domainOf[i] != "" && s.Hosts[i].State != ft.StateDead {
 			domains = append(domains, domainOf[i])
 		}
 	}
 	slices.Sort(domains)
 	domains = slices.Compact(domains)
-	lossOf := make(map[HostID]int, len(s.Hosts))
+	lossOf := make(map[ft.HostID]int, len(s.Hosts))
 	for i := range s.Hosts {
 		if index, found := slices.BinarySearch(domains, domainOf[i]); found {
 			lossOf[s.Hosts[i].Name] = index
