@@ -39,7 +39,11 @@ func switchShared(ctx context.Context, l Leader, r *operation.Run, p overview.Pa
 	if err != nil {
 		return err
 	}
-	settings := ft.PairSettings{Separation: pair.Separation, SeparateBy: pair.SeparateBy, RequireWatchdog: p.Protection.RequireWatchdog}
+	view, err := l.FailoverStatus(ctx, p.Name)
+	if err != nil {
+		return err
+	}
+	settings := currentSettings(view.Record, *pair, *p.Protection)
 	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, OptionsChange: ft.Options{Settings: settings, Hosts: p.Protection.Hosts}.Inherited()}
 	request.Start = p.Protection.Start.RestoredAmong(s.Pairs)
 	r.Saved.Shared = &operation.SharedSwitch{Protection: request, Replicas: pair.Replicas, To: move.Host, SecondaryHost: secondaryHost, Prefer: prefer}
@@ -61,6 +65,16 @@ func switchShared(ctx context.Context, l Leader, r *operation.Run, p overview.Pa
 		return err
 	}
 	return replicas.Migrate(ctx, l, r, plan, at.Host, request)
+}
+
+// currentSettings returns the settings of a guest. The record has all of them, but may lag behind the hosts' reports. The pair's Strict is
+// not used, because it includes the cluster's default.
+func currentSettings(record ft.FailoverRecord, pair ft.Pair, protection ft.PairProtection) ft.PairSettings {
+	settings := record.LastKnown.Settings
+	settings.Separation = pair.Separation
+	settings.SeparateBy = pair.SeparateBy
+	settings.RequireWatchdog = protection.RequireWatchdog
+	return settings
 }
 
 // afterShared returns the error of a step in which switchShared has returned err. Each new attempt first protects the guest again, which

@@ -17,3 +17,14 @@ func TestAGuestOnSharedStorageLosesItsProtectionOnlyAFewTimes(t *testing.T) {
 		}
 	}
 }
+
+func TestAGuestOnSharedStorageKeepsItsOwnSettings(t *testing.T) {
+	for _, isStrict := range []bool{false, true} {
+		var record ft.FailoverRecord
+		record.LastKnown.Settings = ft.PairSettings{Strict: isStrict, ActivityLog: "never"}
+		settings := currentSettings(record, ft.Pair{Strict: true}, ft.PairProtection{RequireWatchdog: true})
+		if got := (ft.Options{Settings: settings}).Inherited(); got.Strict != isStrict || got.ActivityLog != "never" || !got.RequireWatchdog {
+			t.Errorf("with strict %v, the new protection gets %+v", isStrict, got)
+		}
+	}
+}
