@@ -78,6 +78,8 @@ type Fault struct {
 	// operation; `changed`: the operation would no longer do what was shown.
 	Cause Cause  `json:"cause,omitempty"`
 	Field string `json:"field,omitempty"` // the key of the request that the agent does not know
+	// Obstacle is the part of `error` that says why a guest was not failed over. Omitted for other errors.
+	Obstacle string `json:"obstacle,omitempty"`
 	// ReasonCodes has the codes of the reasons in `error`, the outermost first. Omitted if it has none.
 	ReasonCodes []string `json:"reason_codes,omitempty"`
 }

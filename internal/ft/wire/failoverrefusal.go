@@ -42,7 +42,8 @@ func (v FailoverView) For(r FailoverRequest) FailoverView {
 // call it, so they always agree. guest is the name to use for the pair in messages.
 func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 	refused := func(why, hint string) error {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s was not failed over: %s", guest, why), Hint: hint, ReasonCodes: v.ReasonCodes}
+		message := fmt.Sprintf("%s was not failed over: %s", guest, why)
+		return &ft.Fault{Code: ft.FaultRefused, Text: message, Obstacle: why, Hint: hint, ReasonCodes: v.ReasonCodes}
 	}
 	forceHint := LosslessFirst(v.For(r).LosslessAdvice, "use --force to do it anyway")
 	if v.UsesOutdated(r) {

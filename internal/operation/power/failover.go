@@ -183,7 +183,7 @@ func (g *Failover) end(r *operation.Run, i int, view wire.FailoverView, err erro
 	g.ended[i] = err
 	takeover := Takeover{Pair: guest.Pair, Name: guest.Name, From: g.From[i]}
 	if err != nil {
-		takeover.SkipReason = err.Error()
+		takeover.SkipReason = cmp.Or(operation.FaultOf(err).Obstacle, err.Error())
 		r.RecordFailure(guest, err)
 	} else {
 		takeover.To = view.Record.Failover.To

@@ -1,6 +1,7 @@
 package power_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -91,5 +92,30 @@ func TestTheSurvivorStartsTheGuestsOfTheLostHost(t *testing.T) {
 			t.Errorf("got %v and %v", left, err)
 		}
 		time.Sleep(time.Minute) // The fake's timers must end.
+	})
+}
+
+// refuser refuses every failover.
+type refuser struct{ power.Leader }
+
+func (refuser) StartFailover(_ context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+	return wire.FailoverView{}, wire.FailoverView{UnsafeReason: "its replica is outdated"}.Refusal(r.Pair, r)
+}
+
+func TestARefusedGuestOfSeveralGetsOnlyTheReason(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHosts(overview.ServiceDown, "db", "web")
+		goal := h.failover("web", "db")
+		r := operation.Local(h.l.Status, operation.Running, ft.AuditInfo{}, operation.Discard)
+		effect, err := goal.Plan(t.Context(), refuser{h.l}, &r.State)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := effect.Steps[0].Do(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := goal.Result.All[0].SkipReason, "its replica is outdated"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	})
 }
