@@ -16,14 +16,11 @@ var placeholder = regexp.MustCompile(`\{\w+\}`)
 // typedValues has a value for each parameter that cannot begin with a hyphen.
 var typedValues = map[string]string{"count": "2", "duration": "1h", "host": "host-a"}
 
-// operatorsChoice fills in the value that a text leaves to the operator, as in "--allowed-hosts with other hosts".
-var operatorsChoice = regexp.MustCompile(`--allowed-hosts( -- |$)`)
-
 func TestFtctlAcceptsTheCommandsOfAllReasons(t *testing.T) {
 	checked := map[string]bool{}
 	for _, kind := range reasons.All() {
 		for _, line := range slices.Concat(commandsFor(kind, "web"), commandsFor(kind, "-web")) {
-			words, _ := split(operatorsChoice.ReplaceAllString(line, "--allowed-hosts host-b$1"))
+			words, _ := split(line)
 			if checked[line] || words[0] != "ftctl" {
 				continue
 			}

@@ -17,5 +17,5 @@ var (
 	AllowedHostsInOneDomain = refusal("allowed-hosts-in-one-domain", "the allowed hosts {selectors} leave no place for a replica, because no two of them are in different fault domains", "allow hosts in at least two fault domains; `ftctl hosts -o wide` lists their labels")
 	PreferredHostUnknown    = refusal("preferred-host-unknown", "the preferred host {host} is not a host that can run guests", "see `ftctl hosts`")
 	PreferredHostNotAllowed = refusal("preferred-host-not-allowed", "the preferred host {host} is not among the allowed hosts, {selectors}", "prefer another host, or change --allowed-hosts")
-	RestoreHostNotAllowed   = refusal("restore-host-not-allowed", "{guest} cannot be restored on {host}, which is not among the allowed hosts of {original}", "choose another host, or first run `ftctl protect {original} --allowed-hosts` with other hosts")
+	RestoreHostNotAllowed   = refusal("restore-host-not-allowed", "{guest} cannot be restored on {host}, which is not among the allowed hosts of {original}", "choose another host, or first allow it with `ftctl protect {original} --allowed-hosts HOSTS`")
 )

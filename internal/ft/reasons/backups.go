@@ -14,12 +14,12 @@ var (
 	NoRestorePointYet    = warning("no-restore-point-yet", "the archive {archive} has no restore point of {guest} yet")
 	RestorePointLate     = warning("restore-point-late", "the archive {archive} has taken no restore point of {guest} since {time}")
 	BackupInProgress     = note("backup-in-progress", "{cause}, and `ftctl points` shows the progress")
-	BackupsEnded         = warning("backups-ended", "{guest} no longer gets restore points at the archive {archive}, because {why}")
-	DeleteOldPoints      = note("delete-old-points", "If that is intended, delete its restore points on the archive with `ftctl points --delete`")
-	BackupNeedsMirroring = note("backup-needs-mirroring", "it is not mirrored, and restore points are read from a replica")
+	BackupsEnded         = warning("backups-ended", "{guest} is no longer backed up to {archive}, because {why}")
+	DeleteOldPoints      = note("delete-old-points", "If intended, run `ftctl points --delete` on the archive")
+	BackupNeedsMirroring = note("backup-needs-mirroring", "it is not mirrored, so there is no replica to read")
 	BackupAwaitsReplica  = note("backup-awaits-replica", "it has no replica yet")
 	AllDisksShared       = note("all-disks-shared", "all its disks are on shared storage")
-	NotInInvitation      = note("not-in-invitation", "no invitation includes it; create a new one with `ftctl archive invite`")
+	NotInInvitation      = note("not-in-invitation", "no invitation includes it; see `ftctl archive invite`")
 )
 
 // These are the changes to backups that an operator must acknowledge.

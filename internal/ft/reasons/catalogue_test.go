@@ -99,3 +99,19 @@ func mistakeInCommand(words []string) string {
 	}
 	return ""
 }
+
+func TestAlarmsWithAdviceFitInOneMessage(t *testing.T) {
+	const messageMax = 160
+	alarms := []ft.Reason{
+		ft.JoinReasons(". ", TargetPausedWithoutMetadata.With("mail", "host-b"), ResumeOrDestroyTarget.With("mail")),
+		ft.JoinReasons("; ", VoterDamaged.With("raft.db is truncated: it has 4096 of 1048576 bytes"), VoterGetsNewCopy.With("host-b")),
+	}
+	for _, why := range []*ft.ReasonKind{BackupNeedsMirroring, BackupAwaitsReplica, AllDisksShared, NotInInvitation} {
+		alarms = append(alarms, ft.JoinReasons(". ", BackupsEnded.With("mail", "offsite", why.With()), DeleteOldPoints.With()))
+	}
+	for _, alarm := range alarms {
+		if len(alarm.String()) > messageMax {
+			t.Errorf("%d characters: %s", len(alarm.String()), alarm)
+		}
+	}
+}

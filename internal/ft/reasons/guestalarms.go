@@ -44,7 +44,7 @@ var (
 	SelectorUnmatched        = warning("selector-unmatched", "{selector} matches no host any more")
 	NoAllowedHostsApart      = warning("no-allowed-hosts-apart", "no two of them are in different fault domains")
 	AllowedHostsLeaveNoPlace = warning("allowed-hosts-leave-no-place",
-		"its allowed hosts leave no place for a replica, because {cause}; run `ftctl protect {guest} --allowed-hosts` with other hosts")
+		"its allowed hosts leave no place for a replica, because {cause}; choose others with `ftctl protect {guest} --allowed-hosts HOSTS`")
 	RuleLeavesNoPlace = warning("rule-leaves-no-place",
 		"the allowed hosts of {rule} leave no place for a replica, because {cause}; set the rule again with other --allowed-hosts")
 )

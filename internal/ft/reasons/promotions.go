@@ -25,8 +25,8 @@ var (
 	AwaitsSharedDisks = critical("awaits-shared-disks",
 		"{guest} is waiting for {host}, which was lost and may be using its shared disks. Bring {host} back; or make sure that it is off, and run `ftctl forget {host}`")
 	TargetPausedWithoutMetadata = critical("target-paused-without-metadata",
-		"the failover of {guest} is blocked, because it is paused on {host} without ftagent's metadata")
-	ResumeOrDestroyTarget = note("resume-or-destroy-target", "Run `virsh resume {guest}` there, or if that fails, `virsh destroy {guest}`, which loses its memory")
+		"{guest} is paused on {host} without metadata, which blocks its failover")
+	ResumeOrDestroyTarget = note("resume-or-destroy-target", "Run `virsh resume {guest}` there; if that fails, `virsh destroy {guest}` (loses its memory)")
 	FailoverAwaitsRepair  = critical("failover-awaits-repair", "{guest} is down, because {why}. Repair either host, and run `ftctl start {guest}`")
 )
 

@@ -35,8 +35,8 @@ var (
 // A voter causes an alarm.
 var (
 	VoterRolledBack  = warning("voter-rolled-back", "it is a voter, and its agent ({version}) cannot read all of the cluster state; upgrade ftagent on this host")
-	VoterDamaged     = critical("voter-damaged", "it does not vote, because its copy of the cluster state cannot be used: {reason}")
-	VoterGetsNewCopy = note("voter-gets-new-copy", "it gets a new copy automatically, or immediately with `ftctl voters replace {host}`")
+	VoterDamaged     = critical("voter-damaged", "it cannot vote: {reason}")
+	VoterGetsNewCopy = note("voter-gets-new-copy", "wait for a new copy of the cluster state, or run `ftctl voters replace {host}`")
 )
 
 // Leadership cannot be handed over.
