@@ -23,6 +23,8 @@ type ReasonKind struct {
 	Level  ReasonLevel
 	Text   string
 	Remedy string // Remedy says what an operator can do. It may be empty.
+	// OfReplica replaces Text where the replica on {host} has just been named. It is empty unless that replica is the subject of Text.
+	OfReplica string
 }
 
 // Parameters returns the names of the placeholders, in the order in which they first appear in the text and then in the remedy.
@@ -45,7 +47,9 @@ func (r Reason) IsZero() bool { return r.kind == nil }
 func (r Reason) IsOf(kind *ReasonKind) bool { return r.kind == kind }
 
 // Has reports whether the reason, or a reason among its arguments, is of a kind.
-func (r Reason) Has(kind *ReasonKind) bool { return slices.Contains(r.kinds(), kind) }
+func (r Reason) Has(kind *ReasonKind) bool {
+	return slices.ContainsFunc(r.kinds(), func(k *ReasonKind) bool { return k.Code == kind.Code })
+}
 
 // ArgumentsOf returns the arguments of the reason if it is of a kind, and otherwise nil.
 func (r Reason) ArgumentsOf(kind *ReasonKind) []any {
@@ -89,6 +93,49 @@ func (r Reason) String() string {
 	return render(r.kind.Text, r.values())
 }
 
+// FirstClause returns the text up to the first semicolon of a template. What follows there gives details, or says what happens next.
+func (r Reason) FirstClause() string {
+	clause, _ := r.firstClause()
+	return clause
+}
+
+func (r Reason) firstClause() (clause string, hasEnded bool) {
+	if r.IsZero() {
+		return "", false
+	}
+	template, _, hasEnded := strings.Cut(r.kind.Text, ";")
+	for template != "" {
+		before, markup, after := cutMarkup(template)
+		part, isLast := render(markup, r.values()), false
+		if inner, isReason := r.argument(strings.Trim(markup, "{}")).(Reason); isReason {
+			part, isLast = inner.firstClause()
+		}
+		clause += before + part
+		if isLast {
+			return clause, true
+		}
+		template = after
+	}
+	return clause, hasEnded
+}
+
+// OfReplicaOn returns the text for a place where the replica on a host has just been named, such as "it is outdated".
+func (r Reason) OfReplicaOn(host HostID) string {
+	if r.IsZero() {
+		return ""
+	}
+	template := r.kind.Text
+	if r.kind.OfReplica != "" && r.argument("host") == host {
+		template = r.kind.OfReplica
+	}
+	return render(template, func(name string) string {
+		if inner, isReason := r.argument(name).(Reason); isReason {
+			return inner.OfReplicaOn(host)
+		}
+		return r.values()(name)
+	})
+}
+
 // Error returns the text, so that a check can return a reason as its error.
 func (r Reason) Error() string { return r.String() }
 
@@ -109,6 +156,14 @@ func (r Reason) Commands() (lines []string) {
 		lines = append(lines, renderCommand(command, r.values()))
 	}
 	return lines
+}
+
+// argument returns the argument for a placeholder, or nil.
+func (r Reason) argument(name string) any {
+	if i := slices.Index(r.kind.Parameters(), name); i >= 0 && i < len(r.args) {
+		return r.args[i]
+	}
+	return nil
 }
 
 // values returns a function that gives the text of an argument.
@@ -137,6 +192,14 @@ func Verbatim(text string) Reason {
 		return Reason{}
 	}
 	return verbatim.With(text)
+}
+
+// Reported returns a reason for a sentence in a host's report. code is that of a reason in the sentence, and may be empty.
+func Reported(code, text string) Reason {
+	if code == "" || text == "" {
+		return Verbatim(text)
+	}
+	return (&ReasonKind{Code: code, Level: verbatim.Level, Text: verbatim.Text}).With(text)
 }
 
 // ReasonOf returns an error as a reason. It returns no reason for nil.

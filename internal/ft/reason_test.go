@@ -37,3 +37,36 @@ func TestAReasonHasTheCodesOfItsParts(t *testing.T) {
 		t.Errorf("got %q, want no reason", none)
 	}
 }
+
+func TestTheFirstClauseOfAReason(t *testing.T) {
+	off := &ReasonKind{Code: "off", Text: "{guest} is off; nobody has stopped it"}
+	down := &ReasonKind{Code: "down", Text: "it is down, because {why}, and waits"}
+	for want, r := range map[string]Reason{
+		"":                                    {},
+		"a;b is off":                          off.With("a;b"),
+		"it is down, because web is off":      down.With(off.With("web")),
+		"it is down, because of x, and waits": JoinReasons("; ", down.With(Verbatim("of x")), off.With("web")),
+	} {
+		if got := r.FirstClause(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestAReplicaThatHasJustBeenNamedIsNotNamedAgain(t *testing.T) {
+	gone := &ReasonKind{Code: "gone", Text: "its replica on {host} is gone", OfReplica: "it is gone"}
+	both := JoinReasons("; ", gone.With(HostID("a")), gone.With(HostID("b")))
+	if got, want := both.OfReplicaOn("b"), "its replica on a is gone; it is gone"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAReportedReasonKeepsItsCode(t *testing.T) {
+	full := &ReasonKind{Code: "full", Text: "{host} is full"}
+	if r := Reported("full", "a {host} is full"); !r.Has(full) || r.String() != "a {host} is full" {
+		t.Errorf("got %q with the codes %q", r, r.Codes())
+	}
+	if Reported("", "a is full").Has(full) {
+		t.Error("a text without a code has a kind")
+	}
+}

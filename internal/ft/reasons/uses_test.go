@@ -85,8 +85,8 @@ func kindsByName(t *testing.T) map[string]*ft.ReasonKind {
 // sentence matches four words. A verb of package fmt is no word.
 var sentence = regexp.MustCompile(`((^|[ (])[A-Za-z'-]+\b.*){4}`)
 
-// notDecisions matches the files below internal/leader that may have sentences. The record of uptime stores its own as text.
-var notDecisions = regexp.MustCompile(`_test\.go$|leader/(control|uptimerecord)/`)
+// notDecisions matches the files below internal/leader that may have sentences.
+var notDecisions = regexp.MustCompile(`_test\.go$|leader/control/`)
 
 // The pure packages of the leader take all their sentences from the catalogue. A panic is not for users.
 func TestDecisionsHaveNoSentences(t *testing.T) {

@@ -2,7 +2,6 @@ package uptimerecord
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -40,7 +39,7 @@ func Update(now time.Time, s leader.State, v *ft.View, status *overview.Status) 
 		return ledger.Entry{}, false
 	}
 	if r.record.HasLapsed(now) {
-		text := fmt.Sprintf("no leader has recorded the guests for up to %v", now.Sub(r.record.Confirmed).Round(time.Second))
+		text := reasons.UptimeUnrecorded.With(now.Sub(r.record.Confirmed).Round(time.Second)).String()
 		r.events = append(r.events, ft.Event{Kind: ft.EventLeader, Since: r.record.Confirmed, Text: text, Caveat: true})
 	}
 	r.update.Term = v.Leadership.Term
@@ -116,7 +115,7 @@ func (r *recorder) heardHost(view *ft.HostView) uptime.Host {
 		event := events.OfLoss(r.Now, &r.State.Ledger, r.View, &ft.HostView{Host: view.Host}, reasons.HostLostAndBooted.With(view.Host))
 		event.Since = host.Lost
 		if !slices.ContainsFunc(r.record.Guests, (*uptime.Guest).ShouldRun) { // The site was shut down in order.
-			event.Planned, event.Text = true, fmt.Sprintf("%s has booted again while all guests were stopped", view.Host)
+			event.Planned, event.Text = true, reasons.BootedWhileStopped.With(view.Host).String()
 		}
 		r.events = append(r.events, event)
 	}

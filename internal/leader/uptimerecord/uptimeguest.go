@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/overview"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/uptime"
 	"ftagent/internal/leader"
 	"ftagent/internal/leader/hostloss"
@@ -24,9 +24,8 @@ const (
 	// startsWithin is for how long after its host's boot a guest counts as down if no leader saw it start. The rest is unknown.
 	startsWithin = 5 * time.Minute
 	// startTakes is for how long its agent may keep a guest paused at a start before that is an outage.
-	startTakes  = 15 * time.Second
-	causePaused = "its agent has paused it"
-	causeMax    = 120 // characters
+	startTakes = 15 * time.Second
+	causeMax   = 120 // characters
 )
 
 // periods collects the periods that a guest has begun.
@@ -137,7 +136,7 @@ func (r *recorder) isPausedByAgent(g *overview.GuestStatus) bool {
 // stopBeforeStart returns the stop that a guest is just leaving, if its current outage is only the pause in which its agent attaches
 // the replicas at every start.
 func (r *recorder) stopBeforeStart(old *uptime.Guest) (stop uptime.Period, ok bool) {
-	if old.Current.State != uptime.Down || old.Current.Cause != causePaused {
+	if old.Current.State != uptime.Down || old.Current.Cause != reasons.PeriodPausedByAgent.With().String() {
 		return stop, false
 	}
 	for _, p := range slices.Backward(old.Periods) {
@@ -153,16 +152,15 @@ func (r *recorder) stopBeforeStart(old *uptime.Guest) (stop uptime.Period, ok bo
 
 // periodOf returns the period that begins now according to the status.
 func (r *recorder) periodOf(g *overview.GuestStatus) uptime.Period {
-	reason, _, _ := strings.Cut(g.Reason, ";") // The rest says what happens next.
-	p := uptime.Period{State: uptime.Unknown, From: r.Now, Cause: fmt.Sprintf("%.*s", causeMax, reason)}
+	p := uptime.Period{State: uptime.Unknown, From: r.Now, Cause: fmt.Sprintf("%.*s", causeMax, g.Explanation.Reason.FirstClause())}
 	record, rollback := r.State.Ledger.FailoverRecord(g.Pair), r.rollbackOf(g)
 	switch {
 	case rollback != nil && rollback.Error != "" && !rollback.StaysOff:
-		p.State, p.Cause = uptime.Down, "its rollback has failed"
+		p.State, p.Cause = uptime.Down, reasons.PeriodRollbackFailed.With().String()
 	case rollback != nil && !rollback.StaysOff && slices.ContainsFunc(rollback.Members, r.blocksRollback):
-		p.State, p.Cause = uptime.Down, "its rollback has waited for another guest that could not be restored"
+		p.State, p.Cause = uptime.Down, reasons.PeriodRollbackBlocked.With().String()
 	case rollback != nil:
-		p.State, p.Cause = uptime.Stopped, "it was rolled back"
+		p.State, p.Cause = uptime.Stopped, reasons.PeriodRolledBack.With().String()
 	case g.State.Rests():
 		p.State, p.Cause = uptime.Stopped, ""
 	case g.State == overview.ServiceDown && record.FailoverInProgress() && !record.LastKnown.Stopped.Accidental():
@@ -172,7 +170,7 @@ func (r *recorder) periodOf(g *overview.GuestStatus) uptime.Period {
 	case g.State == overview.ServiceDown && r.State.Ledger.Controls.InMaintenance(g.Host):
 		return r.outageWith(g.Host, r.Now)
 	case g.State == overview.ServiceDown && r.isPausedByAgent(g):
-		p.State, p.Cause = uptime.Down, causePaused
+		p.State, p.Cause = uptime.Down, reasons.PeriodPausedByAgent.With().String()
 	case g.State == overview.ServiceDown:
 		p.State = uptime.Down
 	case g.State != overview.ServiceRunning, g.Pair == "" && !r.isHeard(g.Host):
@@ -187,12 +185,12 @@ func (r *recorder) periodOf(g *overview.GuestStatus) uptime.Period {
 // outageWith returns the period of a guest that has stopped with its host.
 func (r *recorder) outageWith(host ft.HostID, from time.Time) uptime.Period {
 	if r.State.Ledger.Controls.InMaintenance(host) {
-		return uptime.Period{State: uptime.Stopped, From: from, Cause: "maintenance of " + string(host)}
+		return uptime.Period{State: uptime.Stopped, From: from, Cause: reasons.PeriodOfMaintenance.With(host).String()}
 	}
 	return uptime.Period{State: uptime.Down, From: from, Cause: lossOf(host)}
 }
 
-func lossOf(host ft.HostID) string { return "loss of " + string(host) }
+func lossOf(host ft.HostID) string { return reasons.PeriodOfHostLoss.With(host).String() }
 
 // addUnseenOutage adds an outage that the status does not show any more, or whose beginning no leader has seen: the guest's host
 // has booted, or the guest was failed over.
@@ -226,7 +224,7 @@ func (r *recorder) addPresent(p *periods, old *uptime.Guest, g *overview.GuestSt
 	switch {
 	case current.State == uptime.Absent:
 	case isDownWithHost && r.isHeard(g.Host) && !r.mayHaveBootedSince(g.Host, current.From):
-		p.begin(uptime.Period{State: uptime.Unknown, From: current.From, Cause: fmt.Sprintf("%s was unreachable", g.Host)})
+		p.begin(uptime.Period{State: uptime.Unknown, From: current.From, Cause: reasons.PeriodHostUnreachable.With(g.Host).String()})
 	case isDownWithHost && g.State == overview.ServiceOff: // Nobody has stopped it, and nobody has started it again.
 		return
 	case current.State == uptime.Down, current.State == uptime.Stopped:
@@ -235,7 +233,7 @@ func (r *recorder) addPresent(p *periods, old *uptime.Guest, g *overview.GuestSt
 		}
 		wasFailedOver := g.FailedOver != nil && !g.FailedOver.At.Before(current.From)
 		if next.State == uptime.Unprotected && wasFailedOver && current.State == uptime.Down {
-			next.Cause = "it had no new replica yet after its failover"
+			next.Cause = reasons.PeriodAfterFailover.With().String()
 		}
 	case next.State == uptime.Down, next.State == uptime.Unknown:
 		if r.awaitsAgent(old.Host) {

@@ -11,7 +11,9 @@ import (
 )
 
 func TestAFrozenGuestHasAnOutage(t *testing.T) {
-	web := &overview.GuestStatus{Name: "web", Pair: "web", UUID: "uuid-web", Host: "host-e", State: overview.ServiceDown, Reason: "web is frozen"}
+	web := &overview.GuestStatus{Name: "web", Pair: "web", UUID: "uuid-web", Host: "host-e", State: overview.ServiceDown}
+	web.SetReason(ft.Verbatim("web is frozen"))
+	web.AddReason(ft.Verbatim("it will be restarted"))
 	web.Recovery = overview.RecoveryRepair
 	v := &ft.View{Hosts: []ft.HostView{{Host: "host-e", Known: true, Fresh: true, ReportVersion: ft.ReportVersion{Epoch: 1, Seq: 1}}}}
 	r := &recorder{Cluster: &assess.Cluster{Now: time.Unix(1e9, 0), View: v}, status: &overview.Status{}}
