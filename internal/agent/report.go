@@ -253,7 +253,8 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		HostFacts:  ft.HostFacts{Driver: r.hypervisor.Driver(), Metrics: r.metricsAddr, Libvirt: r.libvirtAddr, HypervisorVersion: observed.HypervisorVersion},
 		Receivers:  r.notify.receivers.Public(),
 		ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: observed.Unable, CPU: observed.CPU,
-		KeptImages: r.guests.protection.KeptImages(), Filling: observed.Filling(), Pools: observed.Pools, Deleted: r.deleted(),
+		KeptImages: r.guests.protection.KeptImages(), KeptPaths: r.guests.protection.KeptPaths(),
+		Filling: observed.Filling(), Pools: observed.Pools, Deleted: r.deleted(),
 		SetAside: r.guests.protection.SetAsideCopies(), SpareMiB: observed.SpareMiB, Boot: r.life.Boot(guests),
 		Restores: r.guests.protection.Restores(), AddressFailures: r.guests.addresses.Failures(),
 	}

@@ -62,7 +62,7 @@ func TestAcknowledgeConfirmsTheCopyOfThePassphrase(t *testing.T) {
 }
 
 func TestAcknowledgeShowsTheWarningsOfItsArchive(t *testing.T) {
-	f := &fake{Reported: overview.Status{Alarms: []ft.Alarm{{Code: ft.AlarmBackupReduced, Archive: "far", Text: "far was removed; if intended, run ftctl archive acknowledge far"}}}}
+	f := &fake{Reported: overview.Status{Alarms: []ft.Alarm{{Code: ft.AlarmBackupReduced, Archive: "far", Change: "far was removed", Text: "far was removed; if intended, run ftctl archive acknowledge far"}}}}
 	for name, want := range map[string]string{"far": "far was removed\n", "near": "no warning to acknowledge"} {
 		if got := ftctl(t.Context(), f, "archive", "acknowledge", name, "--yes"); got.code != 0 || !strings.Contains(got.stdout+got.stderr, want) {
 			t.Errorf("%s: got %+v, want %q", name, got, want)

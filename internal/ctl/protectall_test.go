@@ -186,7 +186,7 @@ func TestDryRunSaysWhere(t *testing.T) {
 // Guests for which no host has enough capacity are listed together, although a different host comes closest for each of them.
 func TestGuestsWithoutCapacityShareALine(t *testing.T) {
 	lacking := func(name, nearest string) wire.Protectable {
-		return wire.Protectable{Guest: name, Host: "h1", State: wire.Ineligible, Why: "all are full; try " + nearest, Common: "all are full"}
+		return wire.Protectable{Guest: name, Host: "h1", State: wire.Ineligible, Why: "all are full; try " + nearest, Common: "all are full", Own: "try " + nearest}
 	}
 	inTime(t, func(t *testing.T) {
 		c := newMany()

@@ -14,6 +14,8 @@ type Alarm struct {
 	Text string `json:"text"`           // what is wrong, in a sentence
 	// The archive that reports a problem of its own, or whose backups are reduced. Omitted for other alarms.
 	Archive string `json:"archive,omitempty"`
+	// The part of `text` that says what `ftctl archive acknowledge` would confirm, without the advice to run it. Omitted for other alarms.
+	Change string `json:"change,omitempty"`
 }
 
 // Severity returns how urgent the alarm is.

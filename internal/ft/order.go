@@ -106,6 +106,8 @@ type OrderStatus struct {
 	Code     string     `json:"code,omitempty"`    // the refusal code, if the order failed
 	Detail   string     `json:"detail,omitempty"`  // why the order failed, in a sentence
 	Progress Progress   `json:"progress,omitzero"` // how much has been copied
+	// The parts of `detail`, if the order failed. Omitted if none are known.
+	Parts DetailParts `json:"parts,omitzero"`
 	// The order failed, and its guest was afterwards seen running on the source with no migration in progress.
 	Stayed bool `json:"stayed,omitempty"`
 	// The stage of the move of a replica or a COLO secondary. During `seeding`, the progress refers to the memory.
@@ -133,6 +135,8 @@ type Refusal struct {
 	// The machine-readable reason, such as `no-room`, `busy` or `fault-domain`.
 	Code   string `json:"code"`
 	Detail string `json:"detail"` // the reason, in a sentence
+	// The parts of `detail`. Omitted if none are known.
+	Parts DetailParts `json:"parts,omitzero"`
 }
 
 func (r *Refusal) Error() string { return r.Detail }

@@ -47,6 +47,10 @@ type ReplicaRequest struct {
 // Open reports whether the leader is still working on the request.
 func (r ReplicaRequest) Open() bool { return r.State == RequestOpen }
 
+// FoundNoHost reports whether the request has ended because the planner has found no host. Only the planner gives a remedy. Its
+// reason says how many replicas the guest has.
+func (r ReplicaRequest) FoundNoHost() bool { return r.Remedy != "" }
+
 // MoveRef identifies a move across all runs.
 type MoveRef struct {
 	Run  uint64 `json:"run"`  // Run.Number

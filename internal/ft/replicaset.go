@@ -154,6 +154,10 @@ type ReplicaStatus struct {
 	Generation int    `json:"generation"`       // the replica's generation
 	InSync     bool   `json:"in_sync"`          // the replica has every acknowledged write, and its host could start the guest
 	Reason     string `json:"reason,omitempty"` // why the replica is not in sync, in a sentence
+	// ReasonCodes has the codes of the reasons in `reason`. Omitted if it has none.
+	ReasonCodes []string `json:"reason_codes,omitempty"`
+	// ShortReason is `reason` for a place where the replica has just been named, such as "it is outdated".
+	ShortReason string `json:"short_reason,omitempty"`
 	// Verified is the replica's latest verification that completed or found a difference. Omitted if there was none.
 	Verified *Verification `json:"verified,omitempty"`
 	// Why is the value of which Reason is the text. Only the leader has it.
@@ -164,6 +168,8 @@ type ReplicaStatus struct {
 func (r *ReplicaStatus) SetReason(why Reason) {
 	r.InSync = why.IsZero()
 	r.Why, r.Reason = why, why.String()
+	r.ReasonCodes = why.Codes()
+	r.ShortReason = why.OfReplicaOn(r.Host)
 }
 
 // ReplicaOn returns the status of the replica on host h, or the zero value if p.Replicas has none there.

@@ -77,6 +77,8 @@ type Report struct {
 	Restores []RestoreProgress `json:"restores,omitempty"`
 	// KeptImages are the images of removed replicas that were not deleted, because they have snapshots or were not mirrored.
 	KeptImages []string `json:"kept_images,omitempty"`
+	// KeptPaths has the paths of the KeptImages.
+	KeptPaths []string `json:"kept_paths,omitempty"`
 	// SetAside lists the stale copies that this host has set aside. Their images are not in KeptImages.
 	SetAside []SetAsideCopy `json:"set_aside,omitempty"`
 	// AddressFailures lists the calls of address hooks that are failing on this host.

@@ -29,19 +29,10 @@ type SetAsideCopy struct {
 	Images  []string      `json:"images,omitempty"`   // the paths of its images
 }
 
-// backingFilesNote follows the path in an item of Report.KeptImages if the image has backing files.
-const backingFilesNote = " (it needs its backing files, which other guests may also use: "
-
 // DescribeKeptImage returns the item of Report.KeptImages for an image.
 func DescribeKeptImage(path string, backingFiles []string) string {
 	if len(backingFiles) == 0 {
 		return path
 	}
-	return path + backingFilesNote + strings.Join(backingFiles, ", ") + ")"
-}
-
-// KeptImagePath returns the path in an item of Report.KeptImages.
-func KeptImagePath(item string) string {
-	path, _, _ := strings.Cut(item, backingFilesNote)
-	return path
+	return path + " (it needs its backing files, which other guests may also use: " + strings.Join(backingFiles, ", ") + ")"
 }

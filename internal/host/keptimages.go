@@ -53,6 +53,9 @@ func openKeptImages(o Options, log zerolog.Logger) *keptImages {
 // KeptImages describes, for display to an operator, the unused images that this host has kept.
 func (h *Host) KeptImages() []string { return h.keptImages.shown() }
 
+// KeptPaths returns the paths of the KeptImages.
+func (h *Host) KeptPaths() []string { return h.keptImages.unused() }
+
 // load reads the list that the previous agent has stored.
 func (k *keptImages) load() {
 	var err error
@@ -73,10 +76,13 @@ func (k *keptImages) list() []string {
 	return slices.Clone(k.paths)
 }
 
+// unused returns the paths of the kept images that belong to no copy that is set aside.
+func (k *keptImages) unused() []string { return slices.DeleteFunc(k.list(), k.isSetAside) }
+
 // shown returns the kept images for display. It names each image's backing files with a warning: the image's snapshots depend
 // on those files, and other guests may use them too.
 func (k *keptImages) shown() []string {
-	all := slices.DeleteFunc(k.list(), k.isSetAside)
+	all := k.unused()
 	for i, image := range all {
 		k.mu.Lock()
 		all[i] = ft.DescribeKeptImage(image, k.backingFiles[image])

@@ -153,6 +153,7 @@ func (s State) Progress(l *ledger.Ledger, pair string) wire.ReplicaProgress {
 	if repair := s.Repairs[pair]; p.Open() && repair.Asked.Equal(p.At) {
 		planIsRunning := l.Run != nil && l.Run.Outcome == ft.RunRunning
 		p.Waits = repair.WaitReason.String()
+		p.WaitsHasCount = repair.WaitReason.Has(reasons.NoHostForNextReplica)
 		p.Held = repair.Held && (l.Controls.Pause != nil || planIsRunning)
 	}
 	return p

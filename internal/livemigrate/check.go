@@ -39,7 +39,7 @@ func (e *Executor) checkedPrimary(ctx context.Context, o ft.Order) (ft.Guest, er
 	defer cancel()
 	g, err := e.o.Hypervisor.Guest(ctx, o.GuestUUID())
 	if err != nil && !e.o.NoGuest(err) {
-		return g, refuse(ft.RefusedHypervisor, "on %s, %s", e.o.Host, describeFailure(err, e.o.LibvirtTimeout))
+		return g, ft.RefusalOn(e.o.Host, ft.RefusedHypervisor, describeFailure(err, e.o.LibvirtTimeout))
 	}
 	return g, JudgeProtectedGuest(e.o.Host, o, g, err == nil)
 }
@@ -64,7 +64,7 @@ func (e *Executor) checkedGuest(ctx context.Context, o ft.Order) (ft.Guest, erro
 	defer cancel()
 	g, err := e.o.Hypervisor.Guest(ctx, o.Pair.FirstSecondary().UUID)
 	if err != nil && !e.o.NoGuest(err) {
-		return g, refuse(ft.RefusedHypervisor, "on %s, %s", e.o.Host, describeFailure(err, e.o.LibvirtTimeout))
+		return g, ft.RefusalOn(e.o.Host, ft.RefusedHypervisor, describeFailure(err, e.o.LibvirtTimeout))
 	}
 	return g, JudgeGuest(e.o.Host, o, g, err == nil)
 }

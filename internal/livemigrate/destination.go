@@ -88,14 +88,14 @@ func (d *Destination) Reserve(ctx context.Context, r wire.ReservationRequest) (w
 	defer cancel()
 	space, err := d.space(ctx)
 	if err != nil {
-		return wire.Reservation{}, refuse(ft.RefusedHypervisor, "on %s, %s", d.o.Host, describeFailure(err, timeout))
+		return wire.Reservation{}, ft.RefusalOn(d.o.Host, ft.RefusedHypervisor, describeFailure(err, timeout))
 	}
 	if err := CheckNameClash(r, space.Guests); err != nil { // the most helpful refusal comes first
 		return wire.Reservation{}, err
 	}
 	list, shared, err := d.judgeRequest(ctx, r)
 	if err != nil {
-		return wire.Reservation{}, refuse(ft.RefusedHypervisor, "on %s, %s", d.o.Host, describeFailure(err, timeout))
+		return wire.Reservation{}, ft.RefusalOn(d.o.Host, ft.RefusedHypervisor, describeFailure(err, timeout))
 	}
 	if err := FirstFailure(list); err != nil {
 		return wire.Reservation{}, err
@@ -123,7 +123,7 @@ func (d *Destination) Keep(ctx context.Context, o ft.Order) error {
 	defer cancel()
 	space, err := d.space(ctx)
 	if err != nil {
-		return refuse(ft.RefusedHypervisor, "on %s, %s", d.o.Host, describeFailure(err, d.o.LibvirtTimeout))
+		return ft.RefusalOn(d.o.Host, ft.RefusedHypervisor, describeFailure(err, d.o.LibvirtTimeout))
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -103,5 +103,8 @@ func failedStatus(err error) ft.OrderStatus {
 	if errors.As(err, &refusal) {
 		code = refusal.Code
 	}
-	return ft.OrderStatus{Phase: ft.OrderFailed, Code: code, Detail: strings.ReplaceAll(err.Error(), "\n", "; ")}
+	oneLine := strings.NewReplacer("\n", "; ").Replace
+	parts := ft.PartsOf(err)
+	parts.Problem = oneLine(parts.Problem)
+	return ft.OrderStatus{Phase: ft.OrderFailed, Code: code, Detail: oneLine(err.Error()), Parts: parts}
 }

@@ -66,7 +66,7 @@ func FirstFailure(list []ft.Check) error {
 	if i < 0 {
 		return nil
 	}
-	return refuse(list[i].Code, "on %s, %s", list[i].Host, list[i].Text)
+	return ft.RefusalOn(list[i].Host, list[i].Code, list[i].Text)
 }
 
 // version compares the versions of QEMU and libvirt on the two hosts, ignoring the third number, which is for bug fixes. An

@@ -93,6 +93,7 @@ func (e *Executor) end(id string, st ft.OrderStatus) {
 		r.Status.Phase = st.Phase
 		r.Status.Code = st.Code
 		r.Status.Detail = st.Detail
+		r.Status.Parts = st.Parts
 		r.Status.Stayed = st.Stayed
 	})
 }

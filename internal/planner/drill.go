@@ -474,9 +474,8 @@ func (s *DrillSummary) count(l Loss) {
 	}
 }
 
-// whyUnprotected says why a pair that keeps running got no new secondary. common is the part of the reason that many pairs can share,
-// without the nearest host. It is empty if the whole reason can be shared.
-func (d *drill) whyUnprotected(p int) (why, common string) {
+// whyUnprotected says why a pair that keeps running got no new secondary. The result has no Host.
+func (d *drill) whyUnprotected(p int) SecondaryHost {
 	c := d.scene
 	constraints := c.constraints(p)
 	left := func(h int) ft.Resources { return c.capacityFor(p, h) }
@@ -485,17 +484,18 @@ func (d *drill) whyUnprotected(p int) (why, common string) {
 	at := c.table.Layer(level).Name(c.primaryHost[p])
 	switch lacks := d.missingLabel(c.primaryHost[p], level.String()); {
 	case lacks != "":
-		return fmt.Sprintf("the host that it runs on has no %s label", lacks), ""
+		return SecondaryHost{Why: fmt.Sprintf("the host that it runs on has no %s label", lacks)}
 	case nearest >= 0 && c.needOf(p).Fits(left(nearest)):
 		_, why := c.obstacle(p, nearest, constraints)
-		return fmt.Sprintf("%s has enough capacity, but it %s", c.table.Snapshot.Hosts[nearest].Name, why), ""
+		return SecondaryHost{Why: fmt.Sprintf("%s has enough capacity, but it %s", c.table.Snapshot.Hosts[nearest].Name, why)}
 	case nearest >= 0:
 		_, why := c.obstacle(p, nearest, constraints)
-		common = fmt.Sprintf("no host outside %v %s has enough capacity left", level, at)
-		return fmt.Sprintf("%s; nearest is %s (%s)", common, c.table.Snapshot.Hosts[nearest].Name, why), common
+		common := fmt.Sprintf("no host outside %v %s has enough capacity left", level, at)
+		own := fmt.Sprintf("nearest is %s (%s)", c.table.Snapshot.Hosts[nearest].Name, why)
+		return SecondaryHost{Why: common + "; " + own, Common: common, Own: own}
 	}
 	if cannot, _ := explainUnableHost(c.table, p, c.primaryHost[p]); cannot != "" {
-		return cannot, ""
+		return SecondaryHost{Why: cannot}
 	}
-	return fmt.Sprintf("no open host is left outside %v %s", level, at), ""
+	return SecondaryHost{Why: fmt.Sprintf("no open host is left outside %v %s", level, at)}
 }

@@ -36,7 +36,7 @@ func (d *drill) restoreProtection(pairs []int, entryOf func(p int) *DrillPair, o
 	for _, p := range pairs {
 		switch {
 		case len(cluster.others[p]) == 0, cluster.world.snap.Pairs[p].HasSet() && !cluster.copiesOf(p).hasReplicaOutside():
-			entryOf(p).Why, _ = d.whyUnprotected(p)
+			entryOf(p).Why = d.whyUnprotected(p).Why
 			unprotected = append(unprotected, p)
 		case !hasAllReplicas(p):
 			entryOf(p).Why = cluster.whyNoHost(p).Reason

@@ -12,6 +12,7 @@ type SecondaryHost struct {
 	Host   ft.HostID
 	Why    string
 	Common string // Why without the name of the nearest host; empty if Why names none
+	Own    string // the rest of Why, if Common is set
 }
 
 // SecondaryHosts chooses hosts for the secondaries of many guests at once, with the algorithm of a drill, which tries to
@@ -50,8 +51,7 @@ func SecondaryHosts(s ft.Snapshot, pairs []string, guests []ft.Pair) (map[string
 		if h := d.scene.secondaryHost[p]; h >= 0 {
 			out[s.Pairs[p].Name] = SecondaryHost{Host: s.Hosts[h].Name}
 		} else {
-			why, common := d.whyUnprotected(p)
-			out[s.Pairs[p].Name] = SecondaryHost{Why: why, Common: common}
+			out[s.Pairs[p].Name] = d.whyUnprotected(p)
 		}
 	}
 	return out, nil

@@ -65,7 +65,10 @@ func faultStatus(f *ft.Fault) int {
 // faultOfTask returns the response to a request for a change whose task has failed while the caller was waiting.
 func faultOfTask(task published.Task) *ft.Fault {
 	e := task.Error
-	f := &ft.Fault{Text: e.Text, Hint: e.Hint, Cause: ft.Cause(e.Cause), Refusal: (*ft.Refusal)(e.Refusal), ReasonCodes: e.ReasonCodes}
+	f := &ft.Fault{Text: e.Text, Hint: e.Hint, Cause: ft.Cause(e.Cause), ReasonCodes: e.ReasonCodes}
+	if e.Refusal != nil {
+		f.Refusal = &ft.Refusal{Code: e.Refusal.Code, Detail: e.Refusal.Detail}
+	}
 	if err := f.Code.UnmarshalText([]byte(e.Code)); err != nil {
 		f.Text = fmt.Sprintf("%s (%v)", f.Text, err)
 	}

@@ -1,15 +1,14 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 )
 
@@ -40,9 +39,8 @@ cluster asks for that once the archive encrypts TPM states or all restore points
 		if len(warnings) == 0 {
 			return a.Result(answer, "There is no warning to acknowledge for the archive "+text.Line(name)+".")
 		}
-		advice := reasons.Unacknowledged.With("", name).String() // It names the command that is running.
 		for _, warning := range warnings {
-			a.Say("%s", text.Line(strings.TrimSuffix(warning.Text, advice)))
+			a.Say("%s", text.Line(cmp.Or(warning.Change, warning.Text)))
 		}
 		if !a.IsDryRun() {
 			if err := a.AskToConfirm(ctx, nothingChanged, "%s", acknowledgeQuestion(warnings)); err != nil {

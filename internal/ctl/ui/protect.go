@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
@@ -82,9 +81,12 @@ func (p *Page) ineligible(all []wire.Protectable) {
 	causes, more := firstRows(p, causes, causesMax)
 	for _, c := range causes {
 		why := c.first.Why
-		// The rest of the reason has the figures of only the first guest.
-		if own, hasFigures := strings.CutPrefix(why, c.first.Common+"; "); hasFigures && len(c.names) > 1 {
-			why = fmt.Sprintf("%s; for %s, %s", c.first.Common, c.first.Guest, own)
+		switch { // The rest of the reason has the figures of only the first guest.
+		case len(c.names) == 1:
+		case c.first.Own != "":
+			why = fmt.Sprintf("%s; for %s, %s", c.first.Common, c.first.Guest, c.first.Own)
+		default:
+			why = cmp.Or(c.first.Common, why)
 		}
 		p.Parf(4, "%s: %s", p.paint(styleHead, phrase.SomeOf(c.names)), why)
 		if c.first.Remedy != "" {

@@ -41,3 +41,10 @@ func warning(code, text string, remedy ...string) *ft.ReasonKind {
 func critical(code, text string, remedy ...string) *ft.ReasonKind {
 	return define(ft.LevelCritical, code, text, remedy)
 }
+
+// aboutReplica defines a kind whose subject is the guest's replica on {host}.
+func aboutReplica(code string, level ft.ReasonLevel, predicate string) *ft.ReasonKind {
+	kind := define(level, code, "its replica on {host} "+predicate, nil)
+	kind.OfReplica = "it " + predicate
+	return kind
+}

@@ -4,6 +4,7 @@ package reasons
 var (
 	CancelledBeforeOrder = note("cancelled-before-order", "{cancellation}, before its order was sent")
 	EarlierMoveNotDone   = note("earlier-move-not-done", "it depends on move {move}, whose result was {result}")
+	FailedOnHost         = note("failed-on-host", "on {host}, {problem}")
 	AttemptsUsedUp       = note("attempts-used-up", "gave up after {count} attempts; {why}")
 	RetryForbidden       = note("retry-forbidden", "gave up after {attempts} ({code}); {why}")
 )

@@ -1,5 +1,7 @@
 package reasons
 
+import "ftagent/internal/ft"
+
 // These say why the protection of a guest is unknown.
 var (
 	GuestNotFound           = warning("guest-not-found", "{instance} was not found on any host")
@@ -19,21 +21,21 @@ var (
 var (
 	NoReplica                    = warning("no-replica", "it has no {replica}")
 	ReplicaOutdated              = warning("replica-outdated", "its {replica} is outdated")
-	ReplicaOutdatedOn            = warning("replica-outdated-on", "its replica on {host} is outdated")
-	ReplicaGone                  = warning("replica-gone", "its replica on {host} is gone")
-	ReplicaStopped               = warning("replica-stopped", "its replica on {host} has stopped")
-	ReplicaSyncingOn             = note("replica-syncing-on", "its replica on {host} is not in sync yet")
-	SyncingWithoutEarlierState   = note("syncing-without-earlier-state", "its replica on {host} is not in sync yet, and {why}")
-	BeingCompared                = note("being-compared", "its replica on {host} has caught up, and is being compared")
+	ReplicaOutdatedOn            = aboutReplica("replica-outdated-on", ft.LevelWarning, "is outdated")
+	ReplicaGone                  = aboutReplica("replica-gone", ft.LevelWarning, "is gone")
+	ReplicaStopped               = aboutReplica("replica-stopped", ft.LevelWarning, "has stopped")
+	ReplicaSyncingOn             = aboutReplica("replica-syncing-on", ft.LevelNote, "is not in sync yet")
+	SyncingWithoutEarlierState   = aboutReplica("syncing-without-earlier-state", ft.LevelNote, "is not in sync yet, and {why}")
+	BeingCompared                = aboutReplica("being-compared", ft.LevelNote, "has caught up, and is being compared")
 	ReplicaUnreported            = warning("replica-unreported", "{host} has not reported its replica")
 	ReplicaHostUnreachable       = warning("replica-host-unreachable", "the host of its replica, {host}, is {state}")
 	ReplicaHostReportOld         = warning("replica-host-report-old", "the last report of {host}, which would take over, is {age} old")
-	ReplicaLostContact           = warning("replica-lost-contact", "its replica on {host} has had no contact with it for {duration}")
+	ReplicaLostContact           = aboutReplica("replica-lost-contact", ft.LevelWarning, "has had no contact with it for {duration}")
 	RunningWithoutReplica        = warning("running-without-replica", "it is running without its replica on {host}")
 	WritesHeldUnreported         = warning("writes-held-unreported", "{host} is holding writes while it waits for a replica, and its report has not reached the leader")
 	ReplicaHostUnready           = warning("replica-host-unready", "{host} could not start the guest, because {why}")
 	ReplicaHostWithoutLink       = warning("replica-host-without-link", "no client would reach the guest on {host}, which has no link on {networks}")
-	ReplicaMissingNewDisks       = warning("replica-missing-new-disks", "its replica on {host} is missing the new {disks}")
+	ReplicaMissingNewDisks       = aboutReplica("replica-missing-new-disks", ft.LevelWarning, "is missing the new {disks}")
 	SharedDiskChanged            = warning("shared-disk-changed", "a disk on shared storage was detached, or has a different image")
 	FailoverWouldNeedForce       = warning("failover-would-need-force", "a failover to {host} would need --force")
 	ReplicaMissingOfflineChanges = warning("replica-missing-offline-changes", "its replica is missing changes made while the guest was shut off ({changes})")

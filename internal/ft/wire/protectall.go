@@ -53,6 +53,8 @@ type Protectable struct {
 	Why     string `json:"why,omitempty"` // why the guest cannot be protected, or why the attempt failed
 	// Common is the part of `why` that may also apply to other guests, if the rest is specific to this guest.
 	Common string `json:"why_common,omitempty"`
+	// Own is the rest of `why`, if `why_common` is set.
+	Own    string `json:"why_own,omitempty"`
 	Remedy string `json:"remedy,omitempty"` // how to fix the problem
 	// Paired is true if the guest already belongs to a pair that has no secondary.
 	Paired bool `json:"paired,omitempty"`

@@ -23,4 +23,6 @@ type ReplicaProgress struct {
 	// which can last indefinitely.
 	Waits string `json:"waits,omitempty"`
 	Held  bool   `json:"held,omitempty"`
+	// WaitsHasCount is true if Waits says how many replicas the guest has.
+	WaitsHasCount bool `json:"waits_has_count,omitempty"`
 }

@@ -39,14 +39,14 @@ func (t *Job) CreateSecondary(ctx context.Context, host ft.HostID, stillProtecte
 			return endpoint, refusal
 		}
 		if f := new(ft.Fault); errors.As(err, &f) && f.Code != ft.FaultUnavailable {
-			return endpoint, fmt.Errorf("on %s, %w", host, err)
+			return endpoint, &ft.HostError{Host: host, Err: err}
 		}
 		if why := t.Cancelled(); why != nil {
 			return endpoint, why
 		}
 		givesUpEarly := lostItsSecondary && clock.Now(ctx).Sub(began) >= ShortBuildTimeout && !t.StillBusy(ctx, host, err)
 		if givesUpEarly || clock.Sleep(ctx, RetryDelay) != nil {
-			return endpoint, Refuse(ft.RefusedUnreachable, "on %s, %v", host, err)
+			return endpoint, ft.RefusalOn(host, ft.RefusedUnreachable, err.Error())
 		}
 	}
 }

@@ -46,7 +46,13 @@ func publishPassphrase(s *overview.Status, archive ft.Archive) {
 }
 
 func reducedAlarm(archive, pair string, change ft.Reason) ft.Alarm {
-	return ft.Alarm{Code: ft.AlarmBackupReduced, Archive: archive, Pair: pair, Text: reasons.Unacknowledged.With(change, archive).String()}
+	return awaitingAcknowledgement(ft.Alarm{Code: ft.AlarmBackupReduced, Archive: archive, Pair: pair, Change: change.String()})
+}
+
+// awaitingAcknowledgement gives the alarm about a change its text.
+func awaitingAcknowledgement(alarm ft.Alarm) ft.Alarm {
+	alarm.Text = reasons.Unacknowledged.With(alarm.Change, alarm.Archive).String()
+	return alarm
 }
 
 // unacknowledgedReduction describes how the restore points of a guest are reduced. It returns an empty string if they are not, or if an

@@ -23,8 +23,8 @@ func unacknowledgedSuspicion(archive ft.Archive, uuid string) *ft.Suspicion {
 
 func publishSuspicion(s *overview.Status, guest *overview.GuestStatus, archive ft.Archive) {
 	if suspicion := unacknowledgedSuspicion(archive, guest.UUID); suspicion != nil {
-		message := reasons.Unacknowledged.With(phrase.Suspicion(guest.Name, *suspicion), archive.Name).String()
-		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmSuspiciousBackup, Archive: archive.Name, Pair: guest.Pair, Text: message})
+		alarm := ft.Alarm{Code: ft.AlarmSuspiciousBackup, Archive: archive.Name, Pair: guest.Pair, Change: phrase.Suspicion(guest.Name, *suspicion)}
+		s.Alarms = append(s.Alarms, awaitingAcknowledgement(alarm))
 	}
 }
 

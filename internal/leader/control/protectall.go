@@ -193,6 +193,7 @@ func (x *protectSurvey) placeReplicas() (wire.ProtectAll, error) {
 		g.ToDomain = domains[slot.Host]
 		g.Why = slot.Why
 		g.Common = slot.Common
+		g.Own = slot.Own
 		if slot.Host == "" {
 			g.State = wire.Ineligible
 		}

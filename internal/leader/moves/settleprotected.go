@@ -44,7 +44,7 @@ func (x *Executor) settleProtected(m ft.Move, progress ft.MoveRun, pair ft.Pair)
 		}
 		return
 	case orderStatus != nil && orderStatus.Phase == ft.OrderFailed:
-		x.failAttempt(m, progress, orderStatus.Code, ft.Verbatim(orderStatus.Detail))
+		x.failAttempt(m, progress, orderStatus.Code, whyFailed(orderStatus))
 	case x.wasFailedOverMeanwhile(m):
 		x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, reasons.FailedOverDuringMove.With(m.Pair, executor.Host))
 	case orderStatus != nil && (orderStatus.Phase == ft.OrderChecking || orderStatus.Phase == ft.OrderMigrating):
@@ -164,4 +164,12 @@ func (x *Executor) wasFailedOverMeanwhile(m ft.Move) bool {
 		return false
 	}
 	return f.From == x.ExecutingHost(m) && f.Ended.After(x.Run.Started)
+}
+
+// whyFailed returns the reason that a host reports for the failure of an order.
+func whyFailed(order *ft.OrderStatus) ft.Reason {
+	if order.Parts.Host != "" {
+		return reasons.FailedOnHost.With(order.Parts.Host, ft.Verbatim(order.Parts.Problem))
+	}
+	return ft.Reported(order.Parts.ReasonCode, order.Detail)
 }

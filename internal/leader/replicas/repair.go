@@ -3,7 +3,6 @@ package replicas
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -125,10 +124,9 @@ func (r *Repairer) RecordFailure(m ft.Move, phase ft.MovePhase, code string, det
 		code = ft.RefusedBusy // the destination was never asked, so it is not to blame
 	}
 	before, p := r.State.Repairs[m.Pair], r.PairNow(m.Pair)
-	why := ft.FirstReason(detail, ft.Verbatim(code))
-	// A host reports the failure of an order as one sentence, which may begin with the destination's name.
-	if rest, namesHost := strings.CutPrefix(why.String(), "on "+string(m.To)+", "); namesHost {
-		why = ft.Verbatim(rest)
+	var why any = ft.FirstReason(detail, ft.Verbatim(code))
+	if parts := detail.ArgumentsOf(reasons.FailedOnHost); parts != nil && parts[0] == m.To { // The destination is named only once.
+		why = parts[1]
 	}
 	repair := before.AfterFailure(r.Now, m.To, code, reasons.ReplicaNotCreated.With(m.To, why))
 	if code == ft.RefusedOverwrite {

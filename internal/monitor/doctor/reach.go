@@ -143,6 +143,7 @@ func reachOK(r *examination) string {
 func checkGuestMobility(r *examination) (all []Finding) {
 	type impact struct {
 		host     ft.HostID
+		domain   string
 		possible int      // the number of hosts that can take the guest
 		refusals []string // the other hosts, each with its reason
 	}
@@ -154,7 +155,7 @@ func checkGuestMobility(r *examination) (all []Finding) {
 				key := string(c.Host) + " " + g.Domain
 				f := impacts[key]
 				if f == nil {
-					f = &impact{host: c.Host}
+					f = &impact{host: c.Host, domain: g.Domain}
 					impacts[key] = f
 					names = append(names, key)
 				}
@@ -168,12 +169,11 @@ func checkGuestMobility(r *examination) (all []Finding) {
 	}
 	for _, key := range names {
 		f := impacts[key]
-		_, domain, _ := strings.Cut(key, " ")
 		if len(f.refusals) == 0 {
 			continue
 		}
 		finding := Finding{
-			"guest-some", Warning, f.host, fmt.Sprintf("%s cannot be moved to %s", domain, strings.Join(f.refusals, ", ")),
+			"guest-some", Warning, f.host, fmt.Sprintf("%s cannot be moved to %s", f.domain, strings.Join(f.refusals, ", ")),
 			"Its moves to these hosts are refused.",
 			"provide what is missing on these hosts; ftctl preflight GUEST HOST runs all checks for one move",
 		}

@@ -2,10 +2,11 @@ package summary
 
 import (
 	"fmt"
-	"strings"
+	"slices"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/overview"
+	"ftagent/internal/ft/reasons"
 )
 
 // addressHooks describes the state of a guest's address hook on each host that has one.
@@ -35,8 +36,8 @@ func networkText(g *overview.GuestStatus) string {
 	if g.NoClients {
 		return "no client needs its address, as its owner has stated"
 	}
-	if text := ft.LocalNetworksText(g.LocalNetworks); !strings.Contains(g.Reason, text) {
-		return text
+	if len(g.AddressHooks) == 0 && slices.Contains(g.ReasonCodes, reasons.AddressStaysBehind.Code) {
+		return ""
 	}
-	return ""
+	return ft.LocalNetworksText(g.LocalNetworks)
 }

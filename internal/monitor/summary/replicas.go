@@ -1,9 +1,9 @@
 package summary
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/overview"
@@ -106,7 +106,7 @@ func replicas(s *overview.Status, g *overview.GuestStatus) (all []Detail) {
 		return []Detail{{"replica", joined(placeOf(s, g.Replica), ": ", Replica(g))}}
 	}
 	for _, r := range g.Replicas {
-		state := strings.Replace(r.Reason, fmt.Sprintf("its replica on %s ", r.Host), "it ", 1)
+		state := cmp.Or(r.ShortReason, r.Reason)
 		if r.InSync {
 			state = "in sync"
 		}

@@ -42,8 +42,15 @@ func (v *view) drainOf(h *overview.HostStatus) *drain {
 			replicas++
 		}
 	}
-	counts := []string{phrase.Count(running, "guest"), phrase.Count(stopped, "stopped guest"), phrase.Count(replicas, "replica")}
-	counts = slices.DeleteFunc(counts, func(count string) bool { return strings.HasPrefix(count, "0 ") })
+	var counts []string
+	list := func(n int, noun string) {
+		if n > 0 {
+			counts = append(counts, phrase.Count(n, noun))
+		}
+	}
+	list(running, "guest")
+	list(stopped, "stopped guest")
+	list(replicas, "replica")
 	isDraining := func(o operation) bool { return o.Action == "drain" }
 	d := &drain{Left: strings.Join(counts, ", "), IsMoving: planRuns(&v.S) || slices.ContainsFunc(v.Running, isDraining)}
 	switch {

@@ -57,6 +57,7 @@ func (v *Survey) Find(ctx context.Context, target string) (err error) {
 			if earlier, isRefused := refused[g.Guest]; isRefused && g.State == wire.Ineligible { // Keep the host's reason.
 				g.Why = earlier.Why
 				g.Common = earlier.Common
+				g.Own = earlier.Own
 				g.Remedy = earlier.Remedy
 			}
 			if _, isChecked := v.checks[g.Guest]; !isChecked && g.State == wire.Eligible {

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft/overview"
@@ -62,7 +63,7 @@ func (w *Watch) updateSet(g *Guest) (isPending bool) {
 // Otherwise it returns an empty string.
 func openEndedWaitReason(s overview.Status, g *Guest) string {
 	for _, r := range g.set.All {
-		if r.Reason == reasons.BeingCompared.With(r.Host).String() || !r.InSync && operation.RunningPlan(s) != "" {
+		if slices.Contains(r.ReasonCodes, reasons.BeingCompared.Code) || !r.InSync && operation.RunningPlan(s) != "" {
 			return r.Reason
 		}
 	}

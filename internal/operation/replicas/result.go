@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -132,15 +131,14 @@ func (g *watched) WhyUnmet() (why, remedy string) {
 	}
 	if isAlive(p) {
 		why = cmp.Or(p.Waits, p.Why, "the leader cannot create a replica of the guest in its current state")
-		return withCount(set, why), "the leader keeps trying; see ftctl status; ftctl cancel withdraws the request"
+		return withCount(set, why, p.WaitsHasCount), "the leader keeps trying; see ftctl status; ftctl cancel withdraws the request"
 	}
-	return withCount(set, p.Why), cmp.Or(p.Remedy, "fix the cause, then run ftctl protect again")
+	return withCount(set, p.Why, p.FoundNoHost()), cmp.Or(p.Remedy, "fix the cause, then run ftctl protect again")
 }
 
-// withCount prefixes a reason with the number of the guest's replicas, unless the reason already contains it, as the planner's
-// reasons do.
-func withCount(set summary.Set, why string) string {
-	if len(set.All) == 0 || strings.Contains(why, set.String()) {
+// withCount prefixes a reason with the number of the guest's replicas, unless the reason has it already.
+func withCount(set summary.Set, why string, hasCount bool) string {
+	if len(set.All) == 0 || hasCount {
 		return why
 	}
 	return fmt.Sprintf("it has %v; %s", set, why)

@@ -87,6 +87,13 @@ func ErrorOf(f *ft.Fault) *Error {
 	}
 	return &Error{
 		Code: f.Code.String(), Text: f.Text, Hint: f.Hint, Cause: string(f.Cause), Undone: f.NotApplied, Field: f.Field,
-		Refusal: (*Refusal)(f.Refusal), ReasonCodes: f.ReasonCodes,
+		Refusal: refusalOf(f.Refusal), ReasonCodes: f.ReasonCodes,
 	}
+}
+
+func refusalOf(r *ft.Refusal) *Refusal {
+	if r == nil {
+		return nil
+	}
+	return &Refusal{Code: r.Code, Detail: r.Detail}
 }

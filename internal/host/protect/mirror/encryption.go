@@ -44,7 +44,7 @@ func (r *Replicas) checkCanEncrypt(ctx context.Context, creation protect.Creatio
 	case creation.Request.Metadata.State().Synced(): // This is an update, and its sender adds the host's name to the message.
 		return protect.Refuse(ft.RefusedDisk, "%s", why)
 	}
-	return protect.Refuse(ft.RefusedDisk, "on %s, %s", r.Host, why)
+	return ft.RefusalOn(r.Host, ft.RefusedDisk, why)
 }
 
 // secretProblem returns why this host could not decrypt a replica's images if it had to open them again, or an empty string.

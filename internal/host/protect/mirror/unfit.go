@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/host/protect"
+	"ftagent/internal/ft/reasons"
 )
 
 // An operator may give a protected guest a network interface for which ftctl protect would have refused the guest. No replica
@@ -13,7 +13,7 @@ import (
 // checkFit refuses a guest that has a device with which no replica may be started.
 func (j *Job) checkFit() error {
 	if why := j.Definition.Guest().Unfit.Mirror; why != "" {
-		return protect.Refuse(ft.RefusedMechanism, "%s", why)
+		return reasons.DeviceUnsupported.With(why).Refusal(ft.RefusedMechanism)
 	}
 	return nil
 }

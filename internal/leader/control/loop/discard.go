@@ -1,13 +1,18 @@
 package loop
 
-import "ftagent/internal/ft"
+import (
+	"slices"
+
+	"ftagent/internal/ft"
+)
 
 // KeptImagesOn returns the paths of the images that a host has kept after removing their copies, according to its last report.
-func (c *Core) KeptImagesOn(host ft.HostID) (paths []string) {
+func (c *Core) KeptImagesOn(host ft.HostID) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, item := range c.reports[host].Report.KeptImages {
-		paths = append(paths, ft.KeptImagePath(item))
+	report := c.reports[host].Report
+	if len(report.KeptPaths) == 0 { // Each item begins with its path.
+		return slices.Clone(report.KeptImages)
 	}
-	return paths
+	return slices.Clone(report.KeptPaths)
 }
