@@ -69,11 +69,9 @@ var (
 
 // These reasons say what a standing rule does about a guest without protection.
 var (
-	ExemptFromRule   = note("exempt-from-rule", "`ftctl unprotect` exempted it from {rule}")
-	SkippedByRule    = note("skipped-by-rule", "{rule} skips it, because {cause}")
-	RefusedByRule    = warning("refused-by-rule", "{rule} cannot protect it; {cause}")
-	AwaitsRule       = note("awaits-rule", "{rule} will protect it {when}")
-	AwaitsTurnOfRule = note("awaits-turn-of-rule", "when its turn comes")
+	ExemptFromRule = note("exempt-from-rule", "`ftctl unprotect` exempted it from {rule}")
+	SkippedByRule  = note("skipped-by-rule", "{rule} skips it, because {cause}")
+	RefusedByRule  = warning("refused-by-rule", "{rule} cannot protect it; {cause}")
 )
 
 // This note says why a status that was made from a snapshot does not count all guests.

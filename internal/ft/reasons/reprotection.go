@@ -48,4 +48,5 @@ var (
 	RuleAwaitsHost      = note("rule-awaits-host", "{rule} will protect it when {host} responds")
 	RuleAwaitsGuest     = note("rule-awaits-guest", "{rule} will protect it when it is running again")
 	RuleAwaitsMigration = note("rule-awaits-migration", "{rule} will protect it after its migration")
+	RuleAwaitsTurn      = note("rule-awaits-turn", "{rule} will protect it when its turn comes")
 )

@@ -42,7 +42,7 @@ func (b *publisher) recordMatch(guest *overview.GuestStatus, m rules.Match) {
 		guest.Rule.Stage, reason = ft.RuleRefused, reasons.RefusedByRule.With(m.Rule, m.Recorded.Why)
 		guest.SetDetail(ft.FirstReason(guest.Explanation.Detail, ft.Verbatim(m.Recorded.Remedy)))
 	default:
-		guest.Rule.Stage, reason = ft.RuleWaiting, reasons.AwaitsRule.With(m.Rule, ft.FirstReason(rules.NewMatcher(b.cluster).WhyWaits(m), reasons.AwaitsTurnOfRule.With()))
+		guest.Rule.Stage, reason = ft.RuleWaiting, ft.FirstReason(rules.NewMatcher(b.cluster).WhyWaits(m), reasons.RuleAwaitsTurn.With(m.Rule))
 	}
 	guest.SetReason(ft.FirstReason(guest.Explanation.Reason, reason)) // why a guest is down matters more
 }
