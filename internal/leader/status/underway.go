@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
@@ -37,7 +38,7 @@ func (c *statusBuilder) recordUnderWay() {
 		guest.SetDetail(ft.Reason{})
 		guest.Help = overview.Command{}
 	case guest.Protection == overview.ProtectionLevelSyncing, isDegraded && len(c.pairStatus.Secondaries) == 0:
-		if why := c.lastFailure(run); why != "" && !c.protection.Uncompared && !mentionsFailure(guest.Explanation.Reason) {
+		if why := c.lastFailure(run); why != "" && !c.protection.Uncompared && !mentionsFailure(guest.Reason, why, m.To) {
 			guest.SetReason(reasons.LastAttemptFailed.With(guest.Explanation.Reason, why))
 		}
 	case guest.IsReplicated():
@@ -66,9 +67,10 @@ func (c *statusBuilder) recordHarmlessWork(m ft.Move, run ft.MoveRun) {
 	guest.Help = help
 }
 
-// mentionsFailure reports whether a reason already says why the attempt to create a replica has failed.
-func mentionsFailure(reason ft.Reason) bool {
-	return reason.Has(reasons.ReplicaNotCreated) || reason.Has(reasons.FirstReplicaNotCreated)
+// mentionsFailure reports whether a reason already says why an attempt on a host has failed. It compares texts, because the ledger
+// stores a failure as text, and reasons of several kinds may contain it.
+func mentionsFailure(reason, why string, host ft.HostID) bool {
+	return strings.Contains(reason, strings.TrimPrefix(why, "on "+string(host)+", "))
 }
 
 // healthLags reports whether the health that the guest's host reports is from before the guest got its replica.
