@@ -13,7 +13,7 @@ const NVRAMDir = "/var/lib/libvirt/qemu/nvram/"
 // NVRAMOf returns the file with a guest's UEFI variables, or an empty string if it has none.
 func NVRAMOf(d *libvirtxml.Domain) string {
 	if leavesNVRAMToLibvirt(d) {
-		return NVRAMDir + d.Name + "_VARS.fd"
+		return NVRAMDir + d.Name + "_VARS" + nvramExtension(d)
 	}
 	if p := NVRAMPath(d); p != nil {
 		return strings.TrimSpace(*p)
@@ -21,17 +21,33 @@ func NVRAMOf(d *libvirtxml.Domain) string {
 	return ""
 }
 
-// leavesNVRAMToLibvirt reports whether a guest has UEFI variables whose file is named only in the live XML, as before libvirt
-// 9.2.
+// leavesNVRAMToLibvirt reports whether a guest has UEFI variables, but its definition does not name their file. That applies to a
+// definition that libvirt has not read yet. Before 9.2, libvirt names the file of an automatic firmware only in the live XML.
 func leavesNVRAMToLibvirt(d *libvirtxml.Domain) bool {
-	if d.OS == nil || d.OS.Firmware != "efi" {
+	if d.OS == nil {
 		return false
 	}
-	if loader := d.OS.Loader; loader != nil && (loader.Stateless == "yes" || loader.Type == "rom") {
+	loader := cmp.Or(d.OS.Loader, &libvirtxml.DomainLoader{})
+	isUEFI := d.OS.Firmware == "efi" || loader.Type == "pflash" && loader.Readonly == "yes"
+	if !isUEFI || loader.Stateless == "yes" || loader.Type == "rom" {
 		return false
 	}
 	named := d.OS.NVRam
 	return named == nil || named.Source == nil && strings.TrimSpace(named.NVRam) == ""
+}
+
+// nvramExtension returns the extension of the file that libvirt chooses for a guest's UEFI variables.
+func nvramExtension(d *libvirtxml.Domain) string {
+	if d.OS.Loader != nil && d.OS.Loader.Format == "qcow2" {
+		return ".qcow2"
+	}
+	return ".fd"
+}
+
+// addNVRAM gives a definition an element for its UEFI variables, unless it has one. libvirt requires the format of the firmware.
+func addNVRAM(d *libvirtxml.Domain) {
+	loader := cmp.Or(d.OS.Loader, &libvirtxml.DomainLoader{})
+	d.OS.NVRam = cmp.Or(d.OS.NVRam, &libvirtxml.DomainNVRam{Format: loader.Format})
 }
 
 // NVRAMPath returns a pointer to the path of the NVRAM file in a definition, or nil if the definition has no place for one.
@@ -54,8 +70,8 @@ func WithNVRAM(doc, file string) (string, error) {
 	if err != nil || file == "" || NVRAMOf(d) == file {
 		return doc, err
 	}
-	if leavesNVRAMToLibvirt(d) && d.OS.NVRam == nil {
-		d.OS.NVRam = &libvirtxml.DomainNVRam{}
+	if leavesNVRAMToLibvirt(d) {
+		addNVRAM(d)
 	}
 	if NVRAMPath(d) == nil {
 		return doc, nil
@@ -71,7 +87,7 @@ func NameNVRAM(d *libvirtxml.Domain) bool {
 		return false
 	}
 	file := NVRAMOf(d)
-	d.OS.NVRam = cmp.Or(d.OS.NVRam, &libvirtxml.DomainNVRam{})
+	addNVRAM(d)
 	d.OS.NVRam.NVRam = file
 	return true
 }
