@@ -23,6 +23,7 @@ import (
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/offcopy"
 	"ftagent/internal/machine/virt"
+	"ftagent/internal/machine/virtxml/domainxml"
 )
 
 const (
@@ -149,14 +150,27 @@ func (h *fakeHost) imageOf(doc, target string) string {
 	return ""
 }
 
-func (h *fakeHost) Guest(context.Context, string) (g ft.Guest, _ error) {
+func (h *fakeHost) Guest(context.Context, string) (g ft.Guest, err error) {
 	g = ft.Guest{Name: "db", UUID: guestUUID, State: ft.GuestShutOff, Pair: &ft.PairMetadata{Role: ft.RolePrimary}}
 	h.locked(func() {
 		if h.running {
 			g.State = ft.GuestRunning
 		}
+		if h.definition == "" {
+			g, err = ft.Guest{}, errNoGuest
+		}
 	})
-	return g, nil
+	return g, err
+}
+
+func (*fakeHost) Capabilities(context.Context) (string, error) { return "<capabilities/>", nil }
+
+func (h *fakeHost) PlaceNVRAM(_ context.Context, doc string, host ft.HostID) (string, error) {
+	variables, err := h.NVRAMFile(doc)
+	if err != nil || h.otherUsers[variables.Image] == "" {
+		return doc, err
+	}
+	return domainxml.WithNVRAM(doc, variables.Image+".ftagent-"+string(host))
 }
 
 func (*fakeHost) IsNoGuest(err error) bool                    { return errors.Is(err, errNoGuest) }

@@ -51,6 +51,7 @@ type Libvirt interface {
 	ReadSpec(doc string) (protect.Definition, error)
 	Media(doc string) ([]ft.Medium, error)
 	NVRAMFile(doc string) (ft.DiskSpec, error)
+	PlaceNVRAM(ctx context.Context, doc string, host ft.HostID) (string, error)
 	MatchHardware(ctx context.Context, own, point, hardware string, withoutData []string) (ft.HardwareMatch, error)
 	DefinitionAfterRollback(current string, r ft.Rollback) (string, error)
 	TryDefinition(ctx context.Context, doc string) error

@@ -114,8 +114,8 @@ func (j *job) makePlan(ctx context.Context, isFinal bool) (*planner, error) {
 			return nil, finalIfAnswered(fmt.Errorf("disk %s: %w", offered.Name, err))
 		}
 	}
-	if err := p.completePlan(); err != nil {
-		return nil, finalError{err}
+	if err := p.completePlan(ctx); err != nil {
+		return nil, finalIfAnswered(err)
 	}
 	return p, finalIfAnswered(p.tryDefinition(ctx))
 }
@@ -333,7 +333,7 @@ func (p *planner) findGuestImage(ctx context.Context, d *disk) (guestImage ft.Di
 }
 
 // completePlan finishes the plan: it finds the disks to detach, and builds the restored definition.
-func (p *planner) completePlan() error {
+func (p *planner) completePlan(ctx context.Context) error {
 	withoutData := slices.Concat(p.source.Shared, p.source.Unread)
 	var kept []string
 	for _, name := range withoutData {
@@ -369,6 +369,10 @@ func (p *planner) completePlan() error {
 		return fmt.Errorf("it boots from %.200q; if the hosts have that file, allow its directory with --boot-files", file)
 	}
 	doc, omitted, err := p.original.Restored(place)
+	// libvirt would derive the file for new UEFI variables from the guest's name. A renamed guest may still have that file.
+	if err == nil && p.New && place.Variables == "" {
+		doc, err = p.o.Libvirt.PlaceNVRAM(ctx, doc, p.o.Host)
+	}
 	p.newPlan.Restored = doc
 	if p.New {
 		p.newPlan.Own = doc

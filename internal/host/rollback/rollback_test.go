@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/base/extent"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/machine/virtxml/domainxml"
 )
 
 func TestARollbackAndItsUndo(t *testing.T) {
@@ -184,6 +185,27 @@ func TestAnImageThatAnotherGuestUsesIsNotOverwritten(t *testing.T) {
 		w.otherUsers = map[string]string{imagePath("root"): "child"}
 		w.wantRefusal(point, "guest child also uses the image "+imagePath("root"))
 		w.wantRunning("vda=XYZ")
+	})
+}
+
+// A renamed guest keeps the file that libvirt would choose for the new guest's UEFI variables.
+func TestANewGuestDoesNotGetTheVariablesOfARenamedNamesake(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const taken = domainxml.NVRAMDir + "db_VARS.fd"
+		w.define(diskXML("vda", "root", ""))
+		w.definition = strings.Replace(w.definition, "</os>", `<loader readonly="yes" type="pflash">/usr/share/OVMF/OVMF_CODE.fd</loader></os>`, 1)
+		w.write("root", "abc")
+		request := w.request(wire.RestorePrepare, w.archive.takePoint())
+		request.New = true
+		w.definition, w.running = "", false
+		w.otherUsers = map[string]string{taken: "db-deleted-01010101"}
+
+		w.mustSubmit(request)
+		request.ID, request.Do = "finish", wire.RestoreFinish
+		w.mustSubmit(request)
+		if got, err := w.NVRAMFile(w.definition); err != nil || got.Image != taken+".ftagent-host-a" {
+			t.Errorf("the guest's variables are in %q (%v), want a file of its own", got.Image, err)
+		}
 	})
 }
 

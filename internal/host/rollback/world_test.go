@@ -124,7 +124,12 @@ func (w *world) request(do wire.RestoreAction, point int) wire.RestoreRequest {
 // send returns when the host has done what a request asks for, or has given up.
 func (w *world) send(do wire.RestoreAction, point int) ft.RestoreProgress {
 	w.t.Helper()
-	must(w.t, w.restorer.Submit(w.t.Context(), w.request(do, point)))
+	return w.submit(w.request(do, point))
+}
+
+func (w *world) submit(request wire.RestoreRequest) ft.RestoreProgress {
+	w.t.Helper()
+	must(w.t, w.restorer.Submit(w.t.Context(), request))
 	for {
 		if is := w.restorer.All()[0]; is.Halted || is.Stage == ft.RestoreReady || is.Stage == ft.RestoreDone {
 			return is
@@ -135,9 +140,14 @@ func (w *world) send(do wire.RestoreAction, point int) ft.RestoreProgress {
 
 func (w *world) mustSend(do wire.RestoreAction, point int) ft.RestoreProgress {
 	w.t.Helper()
-	is := w.send(do, point)
+	return w.mustSubmit(w.request(do, point))
+}
+
+func (w *world) mustSubmit(request wire.RestoreRequest) ft.RestoreProgress {
+	w.t.Helper()
+	is := w.submit(request)
 	if is.Halted {
-		w.t.Fatalf("%s has failed: %s", do, is.Error)
+		w.t.Fatalf("%s has failed: %s", request.Do, is.Error)
 	}
 	return is
 }
