@@ -295,6 +295,8 @@ type ReplicationHealth struct {
 	Mode       string     `json:"mode"` // query-colo-status: none, primary, secondary
 	Protection Protection `json:"protection"`
 	Reason     string     `json:"reason,omitempty"` // one sentence
+	// ReasonCode is the code of a reason in Reason that the leader treats specially. It is omitted if there is none.
+	ReasonCode string `json:"reason_code,omitempty"`
 	// For is how long the instance has been in this state. It is a duration and not a time, because the clocks of different
 	// hosts are never compared.
 	For time.Duration `json:"for"`
@@ -389,7 +391,7 @@ func (h ReplicationHealth) Shown(g Guest) Guest {
 	mirrored := g.Pair != nil && g.Pair.Mechanism.Has(DiskReplica)
 	if mirrored && h.Role != RoleUnset && h.Role != g.Pair.Role {
 		h.Protection = ProtectionUnknown
-		h.Reason = RoleChanged
+		h.Reason, h.ReasonCode = RoleChanged, ""
 	}
 	h.Paused = h.Paused && g.State != GuestPaused // If libvirt knows about the pause, then it was not made by an agent.
 	h.Disks = g.DiskChanges(h.Disks)

@@ -7,7 +7,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
-	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/retry"
@@ -130,7 +129,7 @@ func (s State) Explain(pair string, p ft.PairProtection) ft.PairProtection {
 	}
 	p.NextAttempt = repair.Until.Round(time.Second)
 	switch {
-	case phrase.IsBlockedByReplica(p.Reason): // the guest must be released first, so its next replica does not matter yet
+	case p.Explanation.Has(reasons.BlockedByReplica): // the guest must be released first, so its next replica does not matter yet
 	case repair.ResyncsTo != "": // the reason for the missing replica is irrelevant by now
 		p.SetReason(reasons.NoReplicaYet.With(repair.WaitReason))
 	case p.Reason == "", p.Explanation.IsOf(reasons.NoReplica):

@@ -16,6 +16,10 @@ type Saved struct {
 	// Begun has the guests for which a step that must not be repeated may have been made. Finished has those that are done.
 	Begun    []string `json:"begun,omitempty"`
 	Finished []string `json:"finished,omitempty"`
+	// Undone has the guests that a cancelled restore has given their old data back.
+	Undone []string `json:"undone,omitempty"`
+	// ListedCopies has a key for each line about a stale copy that is in Results.
+	ListedCopies []string `json:"listed_copies,omitempty"`
 	// ReplicaCounts has the earlier number of replicas of each pair for which the run has requested more.
 	ReplicaCounts map[string]int `json:"replica_counts,omitempty"`
 	// Exposed has the guests that a round of maintenance leaves without protection for a while.

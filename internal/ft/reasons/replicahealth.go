@@ -32,6 +32,7 @@ var (
 	ReplicaHostReportOld         = warning("replica-host-report-old", "the last report of {host}, which would take over, is {age} old")
 	ReplicaLostContact           = aboutReplica("replica-lost-contact", ft.LevelWarning, "has had no contact with it for {duration}")
 	RunningWithoutReplica        = warning("running-without-replica", "it is running without its replica on {host}")
+	BlockedByReplica             = warning("blocked-by-replica", "{why}. It waits for a leader, or for `ftctl standalone {guest}` on {host}")
 	WritesHeldUnreported         = warning("writes-held-unreported", "{host} is holding writes while it waits for a replica, and its report has not reached the leader")
 	ReplicaHostUnready           = warning("replica-host-unready", "{host} could not start the guest, because {why}")
 	ReplicaHostWithoutLink       = warning("replica-host-without-link", "no client would reach the guest on {host}, which has no link on {networks}")

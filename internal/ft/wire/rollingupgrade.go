@@ -17,7 +17,8 @@ import (
 //   - ledger.Entry.Applies. Without it, a voter discards all ownership records.
 //   - The key "custody" of a Raft snapshot. Without it, a voter lowers the version of its ledger.
 //   - ft.LedgerOf.Applies and overview.Status.GuestCount. Without them, the sender counts as unsupported.
-//   - The words of phrase.BlockedByReplica, by which a leader recognizes a guest that waits for its lost replica.
+//   - The words "keeps its old data" in the result of a cancelled restore, by which a leader recognizes that the restore is undone.
+//   - The words of reasons.BlockedByReplica, by which a leader recognizes a guest that waits for its lost replica.
 //
 // Version 0.8 rejects unknown kinds of ledger entries and events, and unknown keys in an operator's request or in a goal.
 
@@ -80,6 +81,12 @@ func ExplainUnfinishedUpgrade(err error) error {
 		Text: fmt.Sprintf("this version of ftctl cannot run the command, because the earlier upgrade to %s was not finished", previousRelease),
 		Hint: "run ftctl cluster finish-upgrade; while a voter is down, run the command on the leader's host instead",
 	}
+}
+
+// SaysRestoreIsUndone reports whether a leader of version 0.8 has recorded that it gave a guest its old data back. That leader saves only
+// the result's text. Its successor would otherwise report that the guest's data are unknown.
+func SaysRestoreIsUndone(result *GuestResult) bool {
+	return result != nil && strings.HasPrefix(result.Text, result.Guest+" keeps its old data")
 }
 
 // IsUnknownAction reports whether a leader of version 0.8 has refused an operation because it does not know the action. That refusal has

@@ -10,7 +10,7 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/host/syncrep"
 )
 
@@ -235,7 +235,8 @@ func (e *Enforcer) AsReported(g ft.Guest) ft.Guest {
 	}
 	mayBeAttaching := h.Protection == ft.ProtectionUnknown && p != nil && p.triedToKeep // The health then has its own reason.
 	if w := e.waitOf(g.UUID); w.Why != "" && g.Pair != nil && !mayBeAttaching {
-		h.Reason = phrase.BlockedByReplica(w.Why, g.Called(), e.o.Name)
+		h.Reason = reasons.BlockedByReplica.With(w.Why, g.Called(), e.o.Name).String()
+		h.ReasonCode = reasons.BlockedByReplica.Code
 	}
 	return h.Shown(g)
 }

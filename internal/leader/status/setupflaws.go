@@ -1,8 +1,6 @@
 package status
 
 import (
-	"strings"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/reasons"
@@ -60,12 +58,11 @@ func (c *statusBuilder) deviceFlaw() setupFlaw {
 // withUnfitDeviceBlamed puts an unsupported device first in the finding about a replica that is not ready, because the device may be
 // the cause. The guest's owner would otherwise supply what the replica's host is missing, such as an empty file for an NVDIMM.
 func (c *statusBuilder) withUnfitDeviceBlamed(f finding) finding {
-	unfit := c.domain.Guest.Unfit
-	if unfit == "" {
+	if c.domain.Guest.Unfit == "" {
 		return f
 	}
 	device := c.deviceFlaw()
-	if !strings.Contains(f.reason.String(), unfit) { // The host may have quoted the same words in a refusal.
+	if !f.reason.Has(reasons.DeviceUnsupported) { // The host may have given the same reason in a refusal.
 		f.reason = ft.JoinReasons("; ", device.reason, f.reason)
 	}
 	f.remedy = device.remedy

@@ -379,12 +379,12 @@ func (c *pairMaker) reportedProtection(p ft.Pair, primary, secondary *reported.I
 	observed.Successor = c.move != nil || secondary != nil
 	out.State = ft.ProtectionOf(*c.record.FailoverRecord, *primary.Guest.Pair, observed)
 	if health := primary.Guest.Health; health != nil && health.Protection != out.State { // the ledger or the metadata are newer than the reported health
-		out.SetReason(ft.FirstReason(ft.Verbatim(health.Reason), reasons.ReplicaOutdated.With(phrase.Secondary(p.Mechanism))))
+		out.SetReason(ft.FirstReason(ft.Reported(health.ReasonCode, health.Reason), reasons.ReplicaOutdated.With(phrase.Secondary(p.Mechanism))))
 		if primary.Has(ft.DiskReplica) && health.Mode == "secondary" { // the reported reason is from when the instance was the replica
 			out.SetReason(reasons.JustTookOver.With())
 		}
 	} else if health != nil {
-		out.SetReason(ft.Verbatim(health.Reason))
+		out.SetReason(ft.Reported(health.ReasonCode, health.Reason))
 		out.Since = c.inputs.Now.Add(-primary.Host.Age - health.For).Truncate(time.Second)
 	} else if primary.Guest.State == ft.GuestPaused {
 		out.SetReason(reasons.GuestPausedOn.With(primary.Host.Host))

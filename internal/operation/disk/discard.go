@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
@@ -176,10 +176,12 @@ func FindCopy(s *overview.Status, name string, host ft.HostID) *overview.StaleCo
 
 // addResult adds a line about one copy to the result for its guest, which may have several.
 func addResult(r *operation.Run, c overview.StaleCopy, line string, failed bool) {
+	key := fmt.Sprintf("%s %s %t", c.UUID, c.Host, failed)
+	if slices.Contains(r.Saved.ListedCopies, key) { // An earlier leader has recorded it.
+		return
+	}
+	r.Saved.ListedCopies = append(r.Saved.ListedCopies, key)
 	if earlier := r.Result(guestOf(c)); earlier != nil {
-		if strings.Contains(earlier.Text, line) { // An earlier leader has recorded it.
-			return
-		}
 		line, failed = earlier.Text+"; "+line, failed || earlier.Failed
 	}
 	if failed {

@@ -3,12 +3,13 @@ package restore
 import (
 	"context"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/overview"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
 
@@ -63,8 +64,7 @@ func (w worker) adopt(ctx context.Context) error {
 // isUndone reports whether an earlier leader has given the members their old states back after a cancellation.
 func (w worker) isUndone() bool {
 	for _, m := range w.members {
-		result := w.Result(m.guest)
-		if result == nil || !strings.HasPrefix(result.Text, keepsOldData(m)) {
+		if !slices.Contains(w.Saved.Undone, m.guest.Key()) && !wire.SaysRestoreIsUndone(w.Result(m.guest)) {
 			return false
 		}
 	}

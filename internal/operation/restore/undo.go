@@ -103,7 +103,9 @@ func (w worker) abort(ctx context.Context, m *member) error {
 	if err := w.watch(ctx, m, operation.Discard, func() bool { return false }); err != nil || m.Request.New {
 		return err
 	}
-	w.report(m, keepsOldData(m)+w.stateAfterAbort(ctx, m))
+	line := m.guest.Name + " keeps its old data" + w.stateAfterAbort(ctx, m)
+	w.Saved.Undone = append(w.Saved.Undone, m.guest.Key())
+	w.report(m, line)
 	return nil
 }
 
@@ -145,8 +147,6 @@ func (w worker) startAgain(ctx context.Context, m *member) {
 		w.Warn("%s was not started, because %v", m.guest.Name, err)
 	}
 }
-
-func keepsOldData(m *member) string { return m.guest.Name + " keeps its old data" }
 
 // discardData has a member's host forget a restore that has changed nothing, so that the guest is no longer shown as being restored.
 // The host keeps the data after Ctrl-C and for a newer request. It also keeps a restore that has halted, which the status shows as failed,

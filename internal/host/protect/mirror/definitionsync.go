@@ -27,13 +27,15 @@ type updates struct {
 	failures       int    // failures counts consecutive failed attempts.
 	behindReason   string // behindReason is why the replica could not be updated, or empty.
 	isStalled      bool   // isStalled means that behindReason is a medium's file server. The definition may then be unchanged.
+	behindCode     string // behindCode is the code of a reason in behindReason, or empty.
 	outdatedReason string // outdatedReason is why the replica's host has outdated it, or empty. The guest must then drop the replica.
 }
 
 // Shortfall describes what is wrong with a replica although it receives every write. Empty fields mean that nothing is.
 type Shortfall struct {
-	Useless string // Useless is why the replica must not take over. The guest then drops it and gets a new one.
-	Behind  string // Behind is what the guest would be missing after a failover to the replica.
+	Useless    string // Useless is why the replica must not take over. The guest then drops it and gets a new one.
+	Behind     string // Behind is what the guest would be missing after a failover to the replica.
+	BehindCode string // BehindCode is the code of a reason in Behind, or empty.
 }
 
 // RestartWithin limits the restart of a replica's process. It is shorter than the time for which the guest's writes may wait
@@ -60,9 +62,9 @@ func (d *Driver) followDefinition(ctx context.Context, g ft.Guest) time.Duration
 		u.failures++
 		if err == nil {
 			u.failures = 0
-			u.behindReason = ""
+			u.behindReason, u.behindCode = "", ""
 		} else if errors.As(err, new(*ft.Refusal)) || u.failures >= maxFailuresInARow {
-			u.behindReason = err.Error()
+			u.behindReason, u.behindCode = err.Error(), ft.PartsOf(err).ReasonCode
 			u.isStalled = isStalled(err)
 		}
 	})
@@ -113,7 +115,7 @@ func (d *Driver) ShortfallOf(g ft.Guest) Shortfall {
 	if u.generation != g.Pair.Replication.Generation {
 		u = updates{}
 	}
-	shortfall := Shortfall{Useless: cmp.Or(staleSources(g), u.outdatedReason), Behind: u.describeLag(unsyncedDisks(g))}
+	shortfall := Shortfall{Useless: cmp.Or(staleSources(g), u.outdatedReason), Behind: u.describeLag(unsyncedDisks(g)), BehindCode: u.behindCode}
 	if m := g.Pair.Replication; m.Uncompared && shortfall.Behind == "" {
 		shortfall.Behind = reasons.BeingCompared.With(m.Peer.Host).String()
 	}

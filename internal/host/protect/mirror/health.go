@@ -113,7 +113,7 @@ func (h *health) judgeGuest(now time.Time, result *ft.ReplicationHealth) {
 	case h.State == ft.Replacing:
 		result.Protection = ft.ProtectionMoving
 	case h.Behind != "":
-		result.Reason = h.Behind
+		result.Reason, result.ReasonCode = h.Behind, h.BehindCode
 	case lacksDisk(*h.relayRecord):
 		result.Reason = "its replica does not have its new disk yet"
 	default:
