@@ -301,6 +301,13 @@ func TestADeadHostHasNoFreeCapacity(t *testing.T) {
 	}
 }
 
+func TestTheAPIDoesNotSuggestForcingAnUnsafeFailover(t *testing.T) {
+	refusal := wire.FailoverView{UnsafeReason: "the leader has no majority"}.Refusal("web", wire.FailoverRequest{})
+	if got, want := faultOf(refusal).Hint, "forcing it does not help here"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestAFlagIsExplainedForTheAPI(t *testing.T) {
 	for hint, want := range map[string]string{"use --overcommit": `use --overcommit; in the API, set "overcommit" to true`, "wait": "wait"} {
 		if got := faultOf(&ft.Fault{Code: ft.FaultRefused, Text: "no", Hint: hint}); got.Hint != want || got.Code != ft.FaultRefused {

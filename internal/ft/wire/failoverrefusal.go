@@ -62,7 +62,7 @@ func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 	// Only mirrored and COLO guests have a protection status. This is a "replicated pair": two separate guests whose
 	// application replicates its own data.
 	case v.UnsafeReason != "" && v.Protection == nil:
-		return refused(v.UnsafeReason, "--force does not help here")
+		return refused(v.UnsafeReason, "forcing it does not help here")
 	// The primary is still serving (PrimaryIsServing), and an operator has suspended its mirroring, as is done for a libvirt backup.
 	case v.UnsafeReason != "" && v.PrimaryIsServing && v.Protection.Suspended != nil:
 		resume := fmt.Sprintf("when its backup has finished, run ftctl suspend-mirror %s --end", text.Shell(guest))
@@ -77,7 +77,7 @@ func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 		lossy := fmt.Sprintf("as a last resort, start it with ftctl failover %s --outdated; %s", text.Shell(guest), v.Outdated.LossDescription)
 		return refused(v.UnsafeReason, LosslessFirst(v.Outdated.LosslessAdvice, lossy))
 	case v.UnsafeReason != "":
-		return refused(v.UnsafeReason, "--force does not help here; see ftctl status "+text.Shell(guest))
+		return refused(v.UnsafeReason, "forcing it does not help here; see ftctl status "+text.Shell(guest))
 	// The guest's definition was changed while it was stopped, and the replica does not have the changes. Accepting that loss
 	// also requires --outdated.
 	case v.Protection != nil && v.Protection.DefinitionChanges != "" && !r.Outdated:
