@@ -71,6 +71,7 @@ type Error struct {
 	Field   string   `json:"field,omitempty" doc:"The key of the request that the agent does not know."`
 	Refusal *Refusal `json:"refusal,omitempty" doc:"The answer of the host that has refused the change."`
 
+	Obstacle    string   `json:"obstacle,omitempty" doc:"The part of the error's text that says why a guest was not failed over."`
 	ReasonCodes []string `json:"reason_codes,omitempty" doc:"The codes of the reasons in the error's text, the outermost first. Newer versions may add values. A failed task has them only for a minute after its end."`
 }
 
@@ -87,7 +88,7 @@ func ErrorOf(f *ft.Fault) *Error {
 	}
 	return &Error{
 		Code: f.Code.String(), Text: f.Text, Hint: f.Hint, Cause: string(f.Cause), Undone: f.NotApplied, Field: f.Field,
-		Refusal: refusalOf(f.Refusal), ReasonCodes: f.ReasonCodes,
+		Refusal: refusalOf(f.Refusal), Obstacle: f.Obstacle, ReasonCodes: f.ReasonCodes,
 	}
 }
 
