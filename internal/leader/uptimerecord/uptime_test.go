@@ -219,6 +219,43 @@ func TestAStartIsAnOutageOnlyIfItsPauseLasts(t *testing.T) {
 	}
 }
 
+func TestThePauseAfterAPlannedActionIsNoOutage(t *testing.T) {
+	now := newRecording(t).now.Add(20 * time.Second) // the beginning of the pause
+	started := ft.StartNote{Serial: 1, At: now}
+	switchover := func(end ft.FailoverEnd, ended time.Time) *ft.Failover {
+		return new(ft.Failover{Switch: true, Ended: ended}.WithEnd(end, ""))
+	}
+	for name, tt := range map[string]struct {
+		record ft.FailoverRecord
+		pause  int
+		want   string
+	}{
+		"a switchover":             {ft.FailoverRecord{Failover: switchover(ft.EndSwapped, now)}, 1, "stopped 1"},
+		"it stays paused":          {ft.FailoverRecord{Failover: switchover(ft.EndSwapped, now)}, 20, "down 20"},
+		"a failed switchover":      {ft.FailoverRecord{Failover: switchover(ft.EndFailed, now)}, 1, "down 1"},
+		"an earlier switchover":    {ft.FailoverRecord{Failover: switchover(ft.EndSwapped, now.Add(-time.Minute))}, 1, "down 1"},
+		"a start after a rollback": {ft.FailoverRecord{StartNote: started}, 7, "stopped 7"},
+		"the start stays paused":   {ft.FailoverRecord{StartNote: started}, 20, "down 20"},
+		"a start after a crash":    {ft.FailoverRecord{StartNote: started, LastKnown: ft.LastKnownGuest{Crashes: ft.Crashes{At: now}}}, 7, "down 7"},
+		"a start after a failover": {ft.FailoverRecord{StartNote: started, Failover: &ft.Failover{Phase: ft.FailoverDone, Ended: now}}, 7, "down 7"},
+		"no action":                {ft.FailoverRecord{}, 7, "down 7"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, running := newRecording(t), shopIs(overview.ServiceRunning)
+			running.Pair, running.Protection = "shop", overview.ProtectionLevelProtected
+			paused := running
+			paused.State = overview.ServiceDown
+			r.shows(running)
+			tt.record.Pair = "shop"
+			r.ledger.FailoverRecords = []ft.FailoverRecord{tt.record}
+			r.host.Guests = []ft.Guest{{UUID: "u", Health: &ft.ReplicationHealth{Paused: true}}}
+			r.showsFor(tt.pause, paused)
+			r.shows(running)
+			r.want(tt.want)
+		})
+	}
+}
+
 func TestAJointRollbackThatWaitsForALostHostIsAnOutage(t *testing.T) {
 	r := newRecording(t)
 	other := overview.GuestStatus{Name: "web", UUID: "w", Host: "lost", State: overview.ServiceDown}

@@ -134,21 +134,42 @@ func (r *recorder) isPausedByAgent(g *overview.GuestStatus) bool {
 }
 
 // stopBeforeStart returns the stop that a guest is just leaving, if its current outage is only the pause in which its agent attaches
-// the replicas at every start.
+// the replicas at every start, or the end of a switchover.
 func (r *recorder) stopBeforeStart(old *uptime.Guest) (stop uptime.Period, ok bool) {
 	if old.Current.State != uptime.Down || old.Current.Cause != reasons.PeriodPausedByAgent.With().String() {
 		return stop, false
 	}
 	for _, p := range slices.Backward(old.Periods) {
-		if r.Now.Sub(p.To) > startTakes || p.State == uptime.Down {
+		if !r.isRecent(p.To) {
 			break
+		}
+		if p.State == uptime.Down {
+			return stop, false
 		}
 		if p.State == uptime.Stopped {
 			return uptime.Period{State: uptime.Stopped, From: p.To, Cause: p.Cause}, true
 		}
 	}
-	return stop, false
+	stop = uptime.Period{State: uptime.Stopped, From: old.Current.From, Cause: old.Current.Cause}
+	return stop, r.isRecent(stop.From) && r.wasJustStartedOnPurpose(old.Pair)
 }
+
+// wasJustStartedOnPurpose reports whether a guest has a new process that no failure has caused. The record need not have a stop
+// before it: a switchover has none, and a cancelled rollback starts the guest before the status shows it as off.
+func (r *recorder) wasJustStartedOnPurpose(pair string) bool {
+	record := r.State.Ledger.FailoverRecord(pair)
+	note := record.StartNote
+	if r.isRecent(note.At) && note.At.Sub(record.LastKnown.Crashes.At) <= startTakes { // The start is the remedy for a crash.
+		return false
+	}
+	if f := record.Failover; f != nil && r.isRecent(f.Ended) {
+		return f.End() == ft.EndSwapped
+	}
+	return r.isRecent(note.At) && !note.Resize
+}
+
+// isRecent reports whether a start that began at the given time may still keep its guest paused without an outage.
+func (r *recorder) isRecent(t time.Time) bool { return r.Now.Sub(t) <= startTakes }
 
 // periodOf returns the period that begins now according to the status.
 func (r *recorder) periodOf(g *overview.GuestStatus) uptime.Period {
