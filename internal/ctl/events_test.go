@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/overview"
+	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/status"
 )
@@ -209,6 +210,25 @@ func TestHistoryOfAPairThatIsMisspelt(t *testing.T) {
 	c := &fake{Ledger: ledger.Ledger{Compliance: ft.ComplianceHistory{Pairs: []ft.PairExposure{{Pair: "vm-1"}, {Pair: "vm-2"}}}}}
 	if got := ftctl(t.Context(), c, "history", "vm1"); got.code != exit.Usage || !strings.Contains(got.stderr, "did you mean vm-1?") {
 		t.Errorf("exit %d, %s", got.code, got.stderr)
+	}
+}
+
+func TestHistoryJustAfterUnprotect(t *testing.T) {
+	const event = "the protection of my vm is ended"
+	c := &fake{
+		Reported: overview.Status{Guests: []overview.GuestStatus{{Name: "my vm", UUID: "1"}, {Name: "old web", UUID: "2"}, {Name: "web", UUID: "3", Pair: "web"}}},
+		Ledger: ledger.Ledger{
+			Compliance: ft.ComplianceHistory{Pairs: []ft.PairExposure{{Pair: "my-vm", Status: ft.PairCompliant, UnprotectedS: 9}, {Pair: "web", UnprotectedS: 9}}},
+			Ownership:  []ownership.Guest{{UUID: "1", Pair: "my-vm"}, {UUID: "2", Pair: "web"}},
+			Events:     []ft.Event{{Seq: 1, Kind: ft.EventOperator, Pair: "my-vm", Text: event}},
+		},
+	}
+	if got := ftctl(t.Context(), c, "history"); strings.Contains(got.stdout, "my-vm") || !strings.Contains(got.stdout, "\nweb ") {
+		t.Errorf("got %+v, want only web", got)
+	}
+	got := ftctl(t.Context(), c, "history", "my vm")
+	if strings.Contains(got.stdout, "my-vm") || !strings.Contains(got.stdout, "no longer protected") || !strings.Contains(got.stdout, event) {
+		t.Errorf("got %+v, want the end of its protection", got)
 	}
 }
 

@@ -36,6 +36,9 @@ only that guest and its events. To see each outage, or the guests without protec
 		answer := ui.HistoryOf(h)
 		s, _ := c.Status(ctx) // The history can be shown without the status.
 		answer.Unsettled = s.Unsettled
+		ended := leftPairs(&h, &s)
+		answer.Pairs = slices.DeleteFunc(answer.Pairs, func(x ft.PairExposure) bool { return ended[x.Pair] })
+		a.cacheNames(&s)
 		if len(args) == 0 {
 			return a.Print(answer, func(p *ui.Page) { p.History(answer) })
 		}
@@ -52,6 +55,18 @@ only that guest and its events. To see each outage, or the guests without protec
 		}
 		return a.Print(answer, func(p *ui.Page) { p.PairHistory(answer) })
 	})
+}
+
+// leftPairs returns the pairs that their guests have left. The history keeps such a pair for a few seconds, with its last status.
+func leftPairs(h *wire.History, s *overview.Status) map[string]bool {
+	ended := map[string]bool{}
+	for i := range s.Guests {
+		ended[h.PairOf(&s.Guests[i])] = true
+	}
+	for i := range s.Guests { // Another guest may have been given the name.
+		delete(ended, s.Guests[i].Pair)
+	}
+	return ended
 }
 
 // formerPair returns the name of the pair that a guest without protection, or a deleted one, has had.
@@ -74,7 +89,7 @@ func restrictToPair(ctx context.Context, c Cluster, answer *ui.HistoryAnswer, pa
 	answer.Samples = []ft.Sample{}
 	answer.Runs = []ft.RunSummary{}
 	answer.Groups, answer.Trend = nil, nil
-	for e, err := range c.Events(ctx, wire.EventFilter{Kinds: []ft.EventKind{ft.EventPair, ft.EventMove, ft.EventFailover}}) {
+	for e, err := range c.Events(ctx, wire.EventFilter{Kinds: []ft.EventKind{ft.EventPair, ft.EventMove, ft.EventFailover, ft.EventOperator}}) {
 		if err != nil {
 			return err
 		}
