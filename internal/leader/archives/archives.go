@@ -95,16 +95,12 @@ func catalogGuest(guest *overview.GuestStatus, v *ft.View, l *ledger.Ledger) wir
 // replicasInSync returns the hosts from which an archive can read the current data of a guest.
 func replicasInSync(guest *overview.GuestStatus, v *ft.View, l *ledger.Ledger) (hosts []ft.HostID) {
 	if guest.State == overview.ServiceOff {
-		return guest.Copies
+		return slices.Concat(guest.Copies, unreadyCopies(guest, v, l))
 	}
-	record, _ := l.StoredGuest(guest.UUID)
 	// A recovery instance is a copy of the guest that was started on the archive after the site had failed. The cluster does
 	// not start the original then, so its replicas stay as they were at the time of the failure.
 	if guest.State == overview.ServiceDown && !assess.WhyNoAutomaticStart(l, guest.UUID).IsZero() {
-		return slices.DeleteFunc(record.HostsWith(ownership.Current), func(host ft.HostID) bool {
-			replica := verify.ReplicationOn(v, host, guest.UUID)
-			return replica == nil || record.MayTakeOver(host, replica.Generation) != nil
-		})
+		return currentReplicas(guest, v, l)
 	}
 	for _, replica := range append([]ft.ReplicaStatus{{Host: guest.Replica}}, guest.Replicas...) {
 		if host, _, refusal := verify.VerifiableReplica(v, guest.Pair, replica.Host); refusal == nil {
@@ -112,6 +108,26 @@ func replicasInSync(guest *overview.GuestStatus, v *ft.View, l *ledger.Ledger) (
 		}
 	}
 	return hosts
+}
+
+// currentReplicas returns the hosts that report a replica which the guest's ownership record lists as current.
+func currentReplicas(guest *overview.GuestStatus, v *ft.View, l *ledger.Ledger) []ft.HostID {
+	record, _ := l.StoredGuest(guest.UUID)
+	return slices.DeleteFunc(record.HostsWith(ownership.Current), func(host ft.HostID) bool {
+		replica := verify.ReplicationOn(v, host, guest.UUID)
+		return replica == nil || record.MayTakeOver(host, replica.Generation) != nil
+	})
+}
+
+// unreadyCopies returns the hosts that have the current data of a shut-off guest, but could not start it. The status omits them.
+func unreadyCopies(guest *overview.GuestStatus, v *ft.View, l *ledger.Ledger) []ft.HostID {
+	if v.ProtectedPair(guest.Pair).Protection.DefinitionChanges != "" {
+		return nil
+	}
+	return slices.DeleteFunc(currentReplicas(guest, v, l), func(host ft.HostID) bool {
+		replica := v.Host(host).Guest(guest.UUID)
+		return replica.Unready == "" || replica.ImageMissing || v.Host(host).State != ft.StateAlive
+	})
 }
 
 // WithReport returns an archive's record, updated with its report. Apart from Recent, which is not stored, it keeps only data about

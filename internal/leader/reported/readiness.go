@@ -74,6 +74,16 @@ func (s Instance) WhyUnready() ft.Reason {
 	return ft.Reason{}
 }
 
+// IsOnlyUnready reports whether a reason is nothing but a result of WhyUnready. Such a replica has every write, and can be read.
+func IsOnlyUnready(why ft.Reason) bool {
+	return why.IsOf(reasons.ReplicaHostUnready) || why.IsOf(reasons.ReplicaHostWithoutLink)
+}
+
+// HasReplicaInSync reports whether a guest is protected, or would be if its replica's host could run it.
+func HasReplicaInSync(p ft.PairProtection) bool {
+	return p.State == ft.ProtectionProtected || p.State == ft.ProtectionDegraded && IsOnlyUnready(p.Why())
+}
+
 // IsReady reports whether nothing is known that would keep a replica from taking over. See WhyUnready.
 func (s Instance) IsReady() bool { return s.WhyUnready().IsZero() }
 

@@ -161,7 +161,7 @@ func verifyAction(now time.Time, v *ft.View, r wire.VerifyRequest, busy map[ft.H
 }
 
 // VerifiableReplica returns the host of a guest's replica and a reference to that replica, or a refusal if it cannot be verified or
-// test-booted now. If host is empty, it uses the first replica.
+// backed up now. Its host need not be able to run the guest. If host is empty, it uses the first replica.
 func VerifiableReplica(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire.SecondaryRef, *ft.Refusal) {
 	p, pairView := ft.PairByName(v.Snapshot.Pairs, pair), v.ProtectedPair(pair)
 	switch {
@@ -175,7 +175,7 @@ func VerifiableReplica(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire
 		return refuse(ft.RefusedNotSecondary, reasons.NoReplicaDuringBackup.With(pair))
 	case pairView.Protection.State == ft.ProtectionMoving:
 		return refuse(ft.RefusedNotSecondary, reasons.ReplicaStillMoving.With(pair))
-	case len(p.Secondaries) == 0 || pairView.Protection.State != ft.ProtectionProtected:
+	case len(p.Secondaries) == 0 || !reported.HasReplicaInSync(pairView.Protection):
 		return refuse(ft.RefusedNotSecondary, reasons.NoReplicaToVerify.With(pair, pairView.Protection.State))
 	case pairView.Protection.Shared:
 		return refuse(ft.RefusedDisk, reasons.NoLocalDiskToVerify.With(pair))
@@ -184,7 +184,8 @@ func VerifiableReplica(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire
 	}
 	host = cmp.Or(host, p.FirstSecondary().Host)
 	m := pairView.Protection.ReplicaOn(host)
-	if !p.HasSecondaryOn(host) || !m.Why.IsZero() {
+	isReadable := m.Why.IsZero() || reported.IsOnlyUnready(m.Why) && reported.IsReporting(v.Host(host))
+	if !p.HasSecondaryOn(host) || !isReadable {
 		return refuse(ft.RefusedNotSecondary, ft.JoinReasons("; ", reasons.NoReplicaToVerifyOn.With(pair, host), m.Why))
 	}
 	return host, wire.SecondaryRef{
@@ -237,6 +238,12 @@ func Bootable(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire.Secondar
 	host, ref, refusal := VerifiableReplica(v, pair, host)
 	if refusal == nil && !allowedhosts.IsAllowed(v, p, host) {
 		return refuse(ft.RefusedDestination, reasons.TestBootHostNotAllowed.With(p.Called(), host))
+	}
+	if refusal == nil {
+		protection := v.ProtectedPair(pair).Protection
+		if why := ft.FirstReason(protection.ReplicaOn(host).Why, protection.WhyUnready); !why.IsZero() {
+			return refuse(ft.RefusedNotSecondary, why)
+		}
 	}
 	if h := v.Host(host); h != nil && h.Driver == ft.DriverSimulated {
 		return refuse(ft.RefusedMechanism, reasons.TestBootSimulated.With(host))

@@ -45,7 +45,7 @@ func withNewerEvidence(protection ft.PairProtection, primary, secondary *reporte
 	var why ft.Reason
 	primaryHost := primary.Host
 	switch {
-	case protection.State != ft.ProtectionProtected && protection.State != ft.ProtectionMoving:
+	case !reported.HasReplicaInSync(protection) && protection.State != ft.ProtectionMoving:
 	case primaryHost.Held && primary.Metadata().ReplicaRequired:
 		why = reasons.WritesHeldUnreported.With(primaryHost.Host)
 	case !primaryHost.Fresh:
