@@ -115,7 +115,7 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		return d.printAnswer(v, !v.OK(), func(p *ui.Page) { p.Drill(&v, status.Failover) })
+		return d.printAnswer(v, !v.OK(), func(p *ui.Page) { p.Drill(&v, &status) })
 	}
 	v, err := planner.DrillAll(s, level, o)
 	if err != nil {

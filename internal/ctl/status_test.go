@@ -133,7 +133,7 @@ func TestADrillShowsEveryReplicaAndTheVoters(t *testing.T) {
 	p.Drill(&planner.DrillResult{
 		Summary: planner.DrillSummary{Pairs: 2, LosePrimary: 2, ProtectedAgain: 2, Fewer: 1}, VoterRisk: "too few", Outage: &overview.Outage{},
 		Pairs: []planner.DrillPair{{Pair: "a", NewSecondary: "h1", NewOthers: []ft.HostID{"h2"}}, {Pair: "b", Keeps: []ft.HostID{"h3"}, Why: "no room"}},
-	}, nil)
+	}, &overview.Status{})
 	for _, want := range []string{"VOTERS: too few", "1 guest has fewer", "h2", "h3"} {
 		if !strings.Contains(p.String(), want) {
 			t.Errorf("want %q in\n%s", want, p.String())
@@ -150,7 +150,7 @@ func TestADrillIsNoBetterThanItsGuests(t *testing.T) {
 	} {
 		v := planner.DrillResult{Summary: planner.DrillSummary{Pairs: 1, LosePrimary: 1}, Outage: &o}
 		var p ui.Page
-		if p.Drill(&v, &overview.FailoverTerms{}); !strings.Contains(p.String(), "\n"+want+"\n") || v.OK() == o.NoMajority {
+		if p.Drill(&v, &overview.Status{Failover: &overview.FailoverTerms{}}); !strings.Contains(p.String(), "\n"+want+"\n") || v.OK() == o.NoMajority {
 			t.Errorf("%+v: OK is %v, want %q in\n%s", o, v.OK(), want, p.String())
 		}
 	}

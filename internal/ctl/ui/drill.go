@@ -20,9 +20,9 @@ import (
 // planner.DrillResult describes one such loss. A planner.Survey has a drill for every fault domain, and says whether the
 // cluster survives any single loss (N+1). A "pair" is a protected guest (the primary) with its replicas (the secondaries).
 
-// Drill prints the predicted consequences of losing some fault domains. failover holds the leader's failover settings, and is
+// Drill prints the predicted consequences of losing some fault domains. s.Failover holds the leader's failover settings, and is
 // nil if they are unknown.
-func (p *Page) Drill(result *planner.DrillResult, failover *overview.FailoverTerms) {
+func (p *Page) Drill(result *planner.DrillResult, s *overview.Status) {
 	totals := &result.Summary
 	p.Parf(4, "DRILL %s: %s (%s)", strings.Join(result.Domains, " and "), phrase.CountOf(len(result.Hosts), "host fails", "hosts fail"), phrase.SomeHosts(phrase.InOrder(result.Hosts)))
 	if len(result.Unsure) > 0 {
@@ -43,7 +43,7 @@ func (p *Page) Drill(result *planner.DrillResult, failover *overview.FailoverTer
 		if len(result.Groups) == 0 {
 			p.Parf(4, "%s: no protected guest or replica is affected", p.serviceVerdict(result, "NOTHING IS LOST"))
 		}
-		p.drillOutage(result.Outage, failover)
+		p.drillOutage(result.Outage, s)
 		return
 	}
 	if totals.LostCapacity > 0 {
@@ -62,7 +62,7 @@ func (p *Page) Drill(result *planner.DrillResult, failover *overview.FailoverTer
 		p.Parf(4, "%s", p.serviceVerdict(result, "NO SERVICE IS LOST"))
 	}
 	p.Parf(4, "%s the host, %s a replica, %s not affected", phrase.CountOf(totals.LosePrimary+totals.LostCapacity, "protected guest loses", "protected guests lose"), phrase.CountOf(totals.LoseSecondary, "loses", "lose"), phrase.CountOf(totals.Unharmed, "is", "are"))
-	p.drillOutage(result.Outage, failover)
+	p.drillOutage(result.Outage, s)
 	p.starts(result.Starts)
 	if totals.Unclear > 0 {
 		p.Parf(4, "%s: %s in conflict, or seen on no host", p.paint(styleWarn, "UNCLEAR"), countIs(totals.Unclear, "guest"))

@@ -19,7 +19,7 @@ import (
 func (p *Page) worstLoss(s *overview.Status) {
 	if o := s.WorstLoss; o != nil {
 		head := fmt.Sprintf("%s  of %s would be worst:", p.paint(styleHead, "LOSS"), o.Domain)
-		parts := p.describeOutage(o, s.Failover)
+		parts := p.describeOutage(o, s)
 		if line := head + " " + strings.Join(parts, ", "); width(line) <= messageMax {
 			p.Parf(6, "%s", line)
 			return
@@ -31,9 +31,10 @@ func (p *Page) worstLoss(s *overview.Status) {
 	}
 }
 
-// describeOutage describes what would happen to the guests of lost hosts, with one phrase for each outcome. failover is nil if
+// describeOutage describes what would happen to the guests of lost hosts, with one phrase for each outcome. s.Failover is nil if
 // the leader's failover settings are unknown.
-func (p *Page) describeOutage(outage *overview.Outage, failover *overview.FailoverTerms) []string {
+func (p *Page) describeOutage(outage *overview.Outage, s *overview.Status) []string {
+	failover := s.Failover
 	var parts []string
 	add := func(n int, one, many string) {
 		if n > 0 {
@@ -42,7 +43,8 @@ func (p *Page) describeOutage(outage *overview.Outage, failover *overview.Failov
 	}
 	add(outage.Groups, "group has too few members left", "groups have too few members left")
 	if outage.NoMajority {
-		parts = append(parts, p.paint(styleLoud, fmt.Sprintf("no failover is possible, because too few voters are left (%d of %d would be lost)", outage.VotersLost, len(failover.Voters))))
+		dead, _ := overview.VotersLost(failover.Voters, s.HostsByName(), func(ft.HostID) bool { return false })
+		parts = append(parts, p.paint(styleLoud, fmt.Sprintf("no failover is possible, because too few voters are left (%d of %d would be lost)", dead+outage.VotersLost, len(failover.Voters))))
 		add(outage.Paused, "mirrored guest elsewhere is paused", "mirrored guests elsewhere are paused")
 		add(outage.StartAgain+outage.Continue+outage.Promote+outage.Wait+outage.Unconfirmed, "guest stays down despite its replica", "guests stay down despite their replicas")
 	} else {
@@ -81,8 +83,8 @@ func delaySuffix(s float64) string {
 
 // drillOutage prints what would happen to the guests of the hosts that fail in a drill. It also explains the estimated times and
 // suggests improvements.
-func (p *Page) drillOutage(outage *overview.Outage, failover *overview.FailoverTerms) {
-	parts := p.describeOutage(outage, failover)
+func (p *Page) drillOutage(outage *overview.Outage, s *overview.Status) {
+	parts, failover := p.describeOutage(outage, s), s.Failover
 	if len(parts) == 0 {
 		return
 	}
