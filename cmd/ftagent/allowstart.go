@@ -48,6 +48,6 @@ func allowStart(root, guest string, stdout io.Writer) error {
 		return err
 	}
 	fmt.Fprintf(stdout, "libvirt will start %s once without the agent's consent. If it is running on another host, it will then run twice.\n", guest)
-	fmt.Fprintf(stdout, "To start it, run this within five minutes:  virsh start %s\n", text.Shell(guest))
+	fmt.Fprintf(stdout, "To start it, run this within five minutes:  %s\n", text.Command("virsh start", guest))
 	return nil
 }

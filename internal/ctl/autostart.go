@@ -66,7 +66,7 @@ func (a *app) autostart(ctx context.Context, cl Cluster, args []string) error {
 	case !pair.Mechanism.IsMirroredOrCOLO():
 		return exit.New(exit.Usage, name+" replicates itself, so libvirt starts it", "use virsh autostart")
 	case current == nil:
-		return exit.New(exit.Refused, "the leader does not know whether "+name+" starts with its host", "ftctl status "+text.Shell(name))
+		return exit.New(exit.Refused, "the leader does not know whether "+name+" starts with its host", text.Command("ftctl status", name))
 	}
 	answer := autostartAnswer{Pair: pair.Name, Autostart: *current}
 	if len(args) > 1 {

@@ -83,7 +83,7 @@ func staleCopyNamed(s *overview.Status, name string, host ft.HostID) (overview.S
 	}
 	hint := "ftctl status lists the stale copies"
 	if deleted := deletedNamed(s, name); deleted != nil {
-		hint = "ftctl unprotect " + text.Shell(deleted.UUID) + " removes the replicas of the deleted guest, which may be its last copies"
+		hint = text.Command("ftctl unprotect", deleted.UUID) + " removes the replicas of the deleted guest, which may be its last copies"
 	}
 	return overview.StaleCopy{}, exit.New(exit.Usage, fmt.Sprintf("%q has no stale copy of %q", host, name), hint)
 }

@@ -55,5 +55,5 @@ func (a *app) free(ctx context.Context, cl Cluster, guest string) error {
 	if old, err = cl.FreeCopy(ctx, wire.FreeRequest{Guest: old.Guest, By: a.o.By}); err != nil {
 		return err
 	}
-	return a.Result(old, fmt.Sprintf("%s is an ordinary guest on %s; start it with virsh start %s", old.Guest, old.Host, text.Shell(old.Guest)))
+	return a.Result(old, fmt.Sprintf("%s is an ordinary guest on %s; start it with %s", old.Guest, old.Host, text.Command("virsh start", old.Guest)))
 }

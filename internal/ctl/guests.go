@@ -92,7 +92,7 @@ func chooseGuests(s overview.Status, place, filters []string) (chosen []overview
 	if len(place) > 0 {
 		in, err := hostsIn(s, place[0])
 		if err != nil && len(summary.Find(&s, place[0])) > 0 {
-			return nil, 0, exit.New(exit.Usage, fmt.Sprintf("guests: %q is a guest, not a host", place[0]), "ftctl status "+text.Shell(place[0]))
+			return nil, 0, exit.New(exit.Usage, fmt.Sprintf("guests: %q is a guest, not a host", place[0]), text.Command("ftctl status", place[0]))
 		} else if err != nil {
 			return nil, 0, exit.New(exit.Usage, "guests: "+err.Error(), "")
 		}
@@ -174,6 +174,6 @@ func guestNamed(s *overview.Status, name string) (*overview.GuestStatus, error) 
 		return found[0], nil
 	default:
 		return nil, exit.New(exit.Usage, fmt.Sprintf("%d guests are named %q", len(found), name),
-			"specify the host as well: ftctl status "+text.Shell(string(found[0].Host)+"/"+found[0].Name))
+			"specify the host as well: "+text.Command("ftctl status", string(found[0].Host)+"/"+found[0].Name))
 	}
 }

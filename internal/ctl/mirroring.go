@@ -60,7 +60,7 @@ func (m mirroring) suspendDuring(ctx context.Context, command []string) error {
 	err := m.runSuspended(ctx, command)
 	if name := m.pair.Called(); errors.Is(err, errStillRuns) {
 		return exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s is not protected; its resync starts within %v", name, suspensionDuration),
-			fmt.Sprintf("when %s has exited, run ftctl suspend-mirror %s --end to start the resync immediately", command[0], text.Shell(name)))
+			fmt.Sprintf("when %s has exited, run %s to start the resync immediately", command[0], text.Command("ftctl suspend-mirror {} --end", name)))
 	}
 	if !ft.NotApplied(err) { // After any other error, the mirroring may have been suspended.
 		m.resume(ctx, suspensionDuration)
@@ -111,7 +111,7 @@ func (m mirroring) resume(ctx context.Context, expiresIn time.Duration) {
 		return err == nil
 	})
 	if name := m.pair.Called(); err != nil {
-		const message = "the resync of %s will start within %v, not immediately: %v; to try again, run ftctl suspend-mirror %s --end"
-		m.app.Warn(message, name, expiresIn, err, text.Shell(name))
+		const message = "the resync of %s will start within %v, not immediately: %v; to try again, run %s"
+		m.app.Warn(message, name, expiresIn, err, text.Command("ftctl suspend-mirror {} --end", name))
 	}
 }

@@ -40,10 +40,7 @@ func checkDestination(s *overview.Status, command string, names []string) error 
 	if len(guests) == 0 || !isPlace(s, last) {
 		return nil
 	}
-	for _, guest := range guests {
-		command += " " + text.Shell(guest)
-	}
-	return notAGuest(last, fmt.Sprintf("did you mean %s --to %s?", command, text.Shell(last)))
+	return notAGuest(last, fmt.Sprintf("did you mean %s?", text.Command(command+" {} --to "+text.Shell(last), guests...)))
 }
 
 // refuseGuestsInDrill returns a usage error if one of the arguments of "ftctl drill" names a guest instead of a fault domain.

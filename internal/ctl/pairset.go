@@ -173,7 +173,7 @@ func (a *app) unsetPair(ctx context.Context, cl Cluster, args []string) error {
 	if a.isDryRun {
 		return a.printDryRun(unsetAnswer{pair}, "this would delete %s", deleted)
 	}
-	if err := a.Confirm(ctx, "Delete "+deleted+"?", nothingChanged, "this would remove the protection of a guest: use ftctl unprotect "+text.Shell(name)); err != nil {
+	if err := a.Confirm(ctx, "Delete "+deleted+"?", nothingChanged, "this would remove the protection of a guest: use "+text.Command("ftctl unprotect", name)); err != nil {
 		return err
 	}
 	done := name + " is no longer protected"

@@ -83,13 +83,13 @@ func (a *app) resize(ctx context.Context, cl Cluster, name string, growth wire.G
 	}
 	if err := p.submit(ctx, nothingChanged); err != nil {
 		if !ft.NotApplied(err) && !a.Unanswered() {
-			a.Warn("to retry without growing the disk twice, run ftctl resize %s %s %s", text.Shell(name), text.Shell(growth.Disk), strings.ReplaceAll(size, " ", ""))
+			a.Warn("to retry without growing the disk twice, run %s", text.Command("ftctl resize", name, growth.Disk, strings.ReplaceAll(size, " ", "")))
 		}
 		return err
 	}
 	resized := goal.Result
 	if len(resized.Replicas) < len(planned.Replicas) {
-		a.Warn("%s lost a replica during the resize; see ftctl status %s", name, text.Shell(name))
+		a.Warn("%s lost a replica during the resize; see %s", name, text.Command("ftctl status", name))
 	}
 	resized.FromBytes = goal.FromBytes // If the request was retried, the response has the new size as the old one.
 	return a.Result(resized, fmt.Sprintf("%s has grown %s%s", goal.Disk(), goal.Sizes(), replicasSuffix(resized)))

@@ -92,7 +92,7 @@ func (a *app) suspendMirror(ctx context.Context, name string, command []string, 
 	case p != nil && p.Mechanism.Has(ft.Suspendable):
 		return a.suspend(ctx, cl, *p, command, duration)
 	case p != nil && p.Mechanism.IsMirroredOrCOLO(): // QEMU refuses these disk operations for a COLO pair too, but COLO cannot be suspended.
-		return &ft.Fault{Code: ft.FaultRefused, Text: name + " is a COLO pair: libvirt cannot change its disks while it is protected", Hint: "ftctl unprotect " + text.Shell(name)}
+		return &ft.Fault{Code: ft.FaultRefused, Text: name + " is a COLO pair: libvirt cannot change its disks while it is protected", Hint: text.Command("ftctl unprotect", name)}
 	case len(command) == 0:
 		return a.Result(ft.Suspension{}, name+" is not a mirrored guest: nothing to do")
 	case a.isDryRun:

@@ -77,7 +77,7 @@ func (a *app) testBootCommand() *cobra.Command {
 		case p.Mechanism.Has(ft.DiskReplica):
 			return boot.run(ctx, cl, *p)
 		case p.Mechanism.Has(ft.LockStep):
-			return exit.New(exit.Refused, p.Called()+" is a COLO pair, so it has no replica to boot", "ftctl switch "+text.Shell(p.Called())+" performs a real switchover to its secondary")
+			return exit.New(exit.Refused, p.Called()+" is a COLO pair, so it has no replica to boot", text.Command("ftctl switch", p.Called())+" performs a real switchover to its secondary")
 		}
 		return exit.New(exit.Refused, p.Called()+" is a replicated pair, so it has no replica to boot", "test it with its application's tools")
 	})

@@ -65,18 +65,17 @@ func render(template string, valueOf func(name string) string) string {
 	return out.String()
 }
 
-// renderCommand quotes the values in a command. If an operand looks like a flag, the operands go to the end, after "--".
+// renderCommand fills in and quotes the values in a command.
 func renderCommand(command string, valueOf func(name string) string) string {
 	var program, operands, flags []string
-	looksLikeFlag := false
 	for _, word := range strings.Fields(command) {
 		isFlag, isValue := len(flags) > 0 || word[0] == '-', word[0] == '{'
 		if isValue {
-			value := valueOf(strings.Trim(word, "{}"))
-			looksLikeFlag = looksLikeFlag || !isFlag && strings.HasPrefix(value, "-")
-			word = text.Shell(value)
+			word = valueOf(strings.Trim(word, "{}"))
 		}
 		switch {
+		case isFlag && isValue:
+			flags = append(flags, text.Shell(word))
 		case isFlag:
 			flags = append(flags, word)
 		case isValue || len(operands) > 0:
@@ -85,8 +84,5 @@ func renderCommand(command string, valueOf func(name string) string) string {
 			program = append(program, word)
 		}
 	}
-	if looksLikeFlag {
-		return strings.Join(slices.Concat(program, flags, []string{"--"}, operands), " ")
-	}
-	return strings.Join(slices.Concat(program, operands, flags), " ")
+	return text.Command(strings.Join(slices.Concat(program, []string{"{}"}, flags), " "), operands...)
 }

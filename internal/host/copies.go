@@ -127,7 +127,7 @@ func (h *Host) describeRetired(g ft.Guest) (wire.RetiredCopy, error) {
 		return wire.RetiredCopy{}, &ft.Fault{
 			Code: ft.FaultRefused,
 			Text: fmt.Sprintf("%s on %s is not an old copy left behind by a failover", g.Name, h.o.Name),
-			Hint: "ftctl status " + text.Shell(g.Name),
+			Hint: text.Command("ftctl status", g.Name),
 		}
 	}
 	found := wire.RetiredCopy{Guest: g.Name, UUID: g.UUID, Host: h.o.Name, Retired: copyState.Retired}

@@ -34,7 +34,7 @@ func (h *Host) frozenFault(g ft.Guest) ft.HostFault {
 	return ft.HostFault{
 		Code: ft.AlarmFrozen, Effect: ft.EffectService,
 		Text:   fmt.Sprintf("%s was frozen for a backup on %s, and its guest agent does not thaw it", g.Name, h.o.Name),
-		Remedy: "if it cannot write, run virsh reset " + text.Shell(g.Name) + " there",
+		Remedy: "if it cannot write, run " + text.Command("virsh reset", g.Name) + " there",
 	}
 }
 
@@ -51,7 +51,7 @@ func (h *Host) damagedReplicaFault(g ft.Guest) ft.HostFault {
 	return ft.HostFault{
 		Code: ft.AlarmReplicaState, Effect: ft.EffectTakeover,
 		Text:   fmt.Sprintf("the replica of %s on %s cannot take over, because its stored state is damaged", g.Name, h.o.Name),
-		Remedy: "move it with ftctl protect " + text.Shell(g.Pair.Name) + " --to HOST --move",
+		Remedy: "move it with " + text.Command("ftctl protect {} --to HOST --move", g.Name),
 	}
 }
 

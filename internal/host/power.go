@@ -38,17 +38,17 @@ func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder
 	defer h.o.Leader.ReportSoon()
 	switch {
 	case !isProtectedPrimary(g) || g.Pair.Name != o.Pair:
-		return refuse("does not have its newest data", "ftctl status "+text.Shell(g.Name))
+		return refuse("does not have its newest data", text.Command("ftctl status", g.Name))
 	case o.Do.SetsAutostart():
 		return protect.RefuseIfBusy(g.Name, h.workers.Do(ctx, g.UUID, worker.Command, func(ctx context.Context) error {
 			return h.engine.SetAutostart(ctx, g.UUID, o.Do == wire.PowerAutostart)
 		}))
 	case h.isBeingRestored(g.UUID):
-		return refuse("is being restored", "ftctl status "+text.Shell(g.Name))
+		return refuse("is being restored", text.Command("ftctl status", g.Name))
 	// The guest has a process, but is paused or suspended.
 	case o.Do != wire.PowerDestroy && g.State.Active() && h.leases.AsReported(g).Stopped != ft.StopNone:
-		lossless := fmt.Sprintf("to lose no data, run virsh resume %s there", text.Shell(g.Name))
-		lossy := fmt.Sprintf("ftctl stop %s --force powers it off, which loses any data that it has not flushed", text.Shell(g.Name))
+		lossless := fmt.Sprintf("to lose no data, run %s there", text.Command("virsh resume", g.Name))
+		lossy := fmt.Sprintf("%s powers it off, which loses any data that it has not flushed", text.Command("ftctl stop {} --force", g.Name))
 		return refuse(fmt.Sprint("is ", g.Stopped), wire.LosslessFirst(lossless, lossy))
 	case o.Do == wire.PowerStart:
 		return h.runPowerAction(ctx, g, func(ctx context.Context, _ string) error { return h.leases.StartForOperator(ctx, g) })

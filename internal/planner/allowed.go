@@ -72,7 +72,7 @@ func explainNoAllowedHost(t *fdmatrix.Table, p, primary int) (reason, remedy str
 		}
 		reason = fmt.Sprintf("none of its allowed hosts outside %s is open", t.DescribeDomains(need, primary))
 		remedy = adviseOpeningHost(t, need, primary, func(h int) bool { return !t.Disallows(p, h) })
-		return reason, fmt.Sprintf("%s, or allow more hosts with ftctl protect %s --allowed-hosts SELECTORS", remedy, text.Shell(t.Snapshot.Pairs[p].Called()))
+		return reason, fmt.Sprintf("%s, or allow more hosts with %s", remedy, text.Command("ftctl protect {} --allowed-hosts SELECTORS", t.Snapshot.Pairs[p].Called()))
 	}
 	return "", ""
 }

@@ -2,7 +2,6 @@ package planner
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/base/text"
@@ -48,7 +47,7 @@ func (m *groupSearch) bestSwitch(g int) (best groupSwitch, helps bool) {
 
 // advise returns the command that performs a switchover.
 func (m *groupSearch) advise(s groupSwitch) string {
-	command := fmt.Sprintf("ftctl switch %s --to %s", text.Shell(m.world.snap.Pairs[s.pair].Called()), text.Shell(string(m.world.snap.Hosts[s.to].Name)))
+	command := text.Command("ftctl switch {} --to "+text.Shell(m.world.snap.Hosts[s.to].Name), m.world.snap.Pairs[s.pair].Called())
 	if s.harm > 0 {
 		return command + "; then run ftctl rebalance to see the next step"
 	}

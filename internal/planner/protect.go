@@ -122,7 +122,7 @@ func (w *world) sceneWith(left []amounts) *scene {
 // a secondary.
 func (x *protection) assign(p int, all []int) {
 	if why := x.world.snap.Pairs[p].Suspended; why != "" {
-		x.whyNot[p] = ft.Problem{Code: ft.ProblemUnprotected, Reason: why, Remedy: fmt.Sprintf("run ftctl suspend-mirror %s --end to resume mirroring", text.Shell(x.world.snap.Pairs[p].Called()))}
+		x.whyNot[p] = ft.Problem{Code: ft.ProblemUnprotected, Reason: why, Remedy: fmt.Sprintf("run %s to resume mirroring", text.Command("ftctl suspend-mirror {} --end", x.world.snap.Pairs[p].Called()))}
 		return
 	}
 	if why := x.world.snap.Pairs[p].Waits; why != "" {

@@ -152,7 +152,7 @@ func (w *world) switchablePair(name string) (int, error) {
 	case row.Primary < 0 || row.Secondary < 0 || pair.Conflict != "":
 		return p, &ft.Fault{
 			Code: ft.FaultRefused, Cause: ft.CauseCatchingUp,
-			Text: pair.Called() + " cannot be moved, because it is not running with a replica", Hint: "ftctl status " + text.Shell(pair.Called()),
+			Text: pair.Called() + " cannot be moved, because it is not running with a replica", Hint: text.Command("ftctl status", pair.Called()),
 		}
 	}
 	return p, nil

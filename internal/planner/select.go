@@ -185,7 +185,7 @@ func (w *world) stayingPrimaries() []ft.Staying {
 func (w *world) remedyOfStaying(p int) string {
 	pair := &w.snap.Pairs[p]
 	if own := &w.snap.Hosts[w.table.Rows[p].Primary]; own.State == ft.StateDead {
-		return fmt.Sprintf("%s is dead; run ftctl status %s to see how to recover the guest", own.Name, text.Shell(pair.Called()))
+		return fmt.Sprintf("%s is dead; run %s to see how to recover the guest", own.Name, text.Command("ftctl status", pair.Called()))
 	}
 	if w.secondaryHost[p] < 0 {
 		return fmt.Sprintf("shut %s down or move it manually: it has no %s to fail over to", pair.Primary.Domain, phrase.Secondary(pair.Mechanism))
@@ -196,7 +196,7 @@ func (w *world) remedyOfStaying(p int) string {
 	case at.Draining:
 		return fmt.Sprintf("move %s manually: its %s is on %s, which is draining too", pair.Primary.Domain, phrase.Secondary(pair.Mechanism), at.Name)
 	case pair.Mechanism.IsMirroredOrCOLO():
-		return fmt.Sprintf("run ftctl switch %s to move it to %s without stopping it", text.Shell(pair.Called()), at.Name)
+		return fmt.Sprintf("run %s to move it to %s without stopping it", text.Command("ftctl switch", pair.Called()), at.Name)
 	default:
 		return fmt.Sprintf("fail over to %s on %s, or move %s manually", pair.FirstSecondary().Domain, at.Name, pair.Primary.Domain)
 	}

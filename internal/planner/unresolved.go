@@ -155,7 +155,7 @@ func (w *world) explainObstacle(p int, code ft.ProblemCode, a ft.Approach) ft.Pr
 		return ft.Problem{Code: code, Remedy: "decide which guest to keep, then remove the other or its ftagent metadata"}
 	case ft.ProblemUnprotected:
 		if w.snap.Pairs[p].Mechanism.IsMirroredOrCOLO() {
-			return ft.Problem{Code: code, Remedy: fmt.Sprintf("run ftctl protect %s to create one", text.Shell(w.snap.Pairs[p].Called()))}
+			return ft.Problem{Code: code, Remedy: fmt.Sprintf("run %s to create one", text.Command("ftctl protect", w.snap.Pairs[p].Called()))}
 		}
 		return ft.Problem{Code: code, Remedy: "create a secondary and register it with ftctl pair set"}
 	case ft.ProblemUnlabelled:

@@ -38,7 +38,7 @@ func (s *Service) RestoreGuest(ctx context.Context, r published.GuestChange[publ
 		}
 		for _, g := range guests {
 			if g.Lost != nil {
-				return refused(g.Name+" has no usable copy that could be rolled back", "ftctl restore "+text.Shell(g.Name)+" --in-place restores it")
+				return refused(g.Name+" has no usable copy that could be rolled back", text.Command("ftctl restore {} --in-place", g.Name)+" restores it")
 			}
 		}
 		sources, err := s.findSources(ctx, p, guests, r.Body)
@@ -82,15 +82,15 @@ func guestsToRollBack(p *preview, others []string) ([]overview.GuestStatus, erro
 
 // rollbackCommand returns the command that repeats a rollback. source is that of the first guest.
 func rollbackCommand(s overview.Status, guests []overview.GuestStatus, source ft.RestoreSource, noStart bool) string {
-	words := []string{"ftctl restore"}
+	var names []string
 	for _, g := range guests {
-		words = append(words, text.Shell(g.Name))
+		names = append(names, g.Name)
 	}
-	words = append(words, fmt.Sprint("--in-place --at ", source.Point))
+	words := []string{fmt.Sprint("ftctl restore {} --in-place --at ", source.Point)}
 	if noStart {
 		words = append(words, "--no-start")
 	}
-	return strings.Join(words, " ") + restoring.ArchiveFlag(s, source)
+	return text.Command(strings.Join(words, " ")+restoring.ArchiveFlag(s, source), names...)
 }
 
 // findSources returns the restore point that a request selects for the first guest, and those of the same instant for the others.

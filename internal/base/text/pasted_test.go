@@ -19,15 +19,20 @@ var (
 	verb      = regexp.MustCompile(`%(?:\[([0-9])\])?[-+# 0-9.*]*[a-zA-Z%]`)
 	// guestName matches the expressions for a guest's name in libvirt. Those of pairs, groups and hosts need no quotes.
 	guestName = regexp.MustCompile(`(?i)(\.Domain|guest|\b(g|guest|guest\(\))\.Name|called\(.*\))$`)
+	// notAFlag matches the quoted operands that cannot begin with a dash.
+	notAFlag = regexp.MustCompile(`(?i)uuid\)$`)
 )
 
-// Each name and path that a message puts into a command has gone through Shell.
+// Each name and path that a message puts into a command has gone through Shell, or through Command if it is an operand.
 func TestCommandsInMessagesAreQuoted(t *testing.T) {
 	files, seen := token.NewFileSet(), 0
 	check := func(before string, arg ast.Expr) {
 		m, is := inCommand.FindStringSubmatch(before), types.ExprString(arg)
 		if m == nil {
 			return
+		}
+		if isOperand := m[1] != "" && !strings.Contains(m[0], " -"); isOperand && strings.HasPrefix(is, "text.Shell(") && !notAFlag.MatchString(is) {
+			t.Errorf("%v: %s may begin with a dash after %q, want text.Command", files.Position(arg.Pos()), is, m[0])
 		}
 		if seen++; !strings.HasPrefix(is, "text.Shell(") && (m[1] != "ftctl" || guestName.MatchString(is)) {
 			t.Errorf("%v: after %q, want text.Shell(%s)", files.Position(arg.Pos()), m[0], is)

@@ -61,5 +61,5 @@ func (p *pointActions) deleteHere(ctx context.Context, site archive.Site, h rest
 }
 
 func keptHint(h restore.History) string {
-	return "ftctl points " + text.Shell(h.Name) + " --hold NUMBER --keep 0s ends a hold; a restore uses its restore point for three days"
+	return text.Command("ftctl points {} --hold NUMBER --keep 0s", h.Name) + " ends a hold; a restore uses its restore point for three days"
 }

@@ -78,7 +78,7 @@ func (p *pointActions) holdInCluster(ctx context.Context, cl Cluster, guests []u
 
 func (p *pointActions) checkHasPoint(g ui.GuestPoints) error {
 	if !slices.ContainsFunc(g.List, func(point ui.PointSummary) bool { return point.Number == p.hold }) {
-		return exit.New(exit.Usage, fmt.Sprintf("%s has no restore point %d", g.Guest, p.hold), "ftctl points "+text.Shell(g.Guest)+" lists them")
+		return exit.New(exit.Usage, fmt.Sprintf("%s has no restore point %d", g.Guest, p.hold), text.Command("ftctl points", g.Guest)+" lists them")
 	}
 	return nil
 }
@@ -94,8 +94,8 @@ func (p *pointActions) showHold(g ui.GuestPoints, point ui.PointSummary) error {
 	if point.KeepS == 0 {
 		outcome = "no longer held"
 		for _, other := range point.HeldWith {
-			p.Warn("it is still kept, because %s has a held restore point of the same instant; to end that hold, run ftctl points %s --hold %d --keep 0s",
-				text.Line(other.Guest), text.Shell(other.Guest), other.Number)
+			p.Warn("it is still kept, because %s has a held restore point of the same instant; to end that hold, run %s",
+				text.Line(other.Guest), text.Command(fmt.Sprintf("ftctl points {} --hold %d --keep 0s", other.Number), other.Guest))
 		}
 	}
 	if point.KeepS > 0 && point.Instant != "" {

@@ -126,14 +126,14 @@ func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster 
 		return true
 	case returnsFromArchive && (inCluster.State == overview.ServiceRunning || inCluster.State == overview.ServicePaused):
 		// A report from the archive alone must never cause a running guest to be stopped.
-		r.Warn("%s is skipped, because it is running in the cluster; to replace it: ftctl restore %s --home", inCluster.Name, text.Shell(inCluster.Name))
+		r.Warn("%s is skipped, because it is running in the cluster; to replace it: %s", inCluster.Name, text.Command("ftctl restore {} --home", inCluster.Name))
 	case returnsFromArchive:
 		return true
 	// The cluster has the guest, and has not declared all of its copies lost.
 	case inCluster.UUID != "" && inCluster.Lost == nil:
 		r.skipped.add(inCluster)
 	case whyGone != "":
-		r.Warn("%s is skipped, because %s; to restore it: ftctl restore %s --in-place", name, whyGone, text.Shell(archived.UUID))
+		r.Warn("%s is skipped, because %s; to restore it: %s", name, whyGone, text.Command("ftctl restore {} --in-place", archived.UUID))
 	case r.fromRecoveryInstance:
 		r.Warn("%s is skipped, because it has not run on the archive with its networks; to restore it: ftctl restore --all --in-place", name)
 	default:
@@ -290,10 +290,10 @@ func (r *clusterRestore) choosePoint(g *restoring.Restoration, previous ft.Resto
 	point, found := restore.At(h.Points, r.atTime)
 	if !found && continues {
 		what := fmt.Sprintf("the unfinished restore of %s cannot continue, because restore point %d has expired or is damaged", h.Name, previous.Source.Point)
-		return exit.New(exit.Refused, what, "choose another one with --at; ftctl points "+text.Shell(g.Archived.Name)+" lists them")
+		return exit.New(exit.Refused, what, "choose another one with --at; "+text.Command("ftctl points", g.Archived.Name)+" lists them")
 	}
 	if !found {
-		return exit.New(exit.Usage, "every restore point is newer than the requested time, or damaged", "ftctl points "+text.Shell(g.Archived.Name)+" lists them")
+		return exit.New(exit.Usage, "every restore point is newer than the requested time, or damaged", text.Command("ftctl points", g.Archived.Name)+" lists them")
 	}
 	r.explainChoice(h, point, r.atTime)
 	if newest := g.Archived.Points[len(g.Archived.Points)-1].Number; continues && newest != point.Number {
@@ -308,10 +308,7 @@ func (r *clusterRestore) resumeCommandLine(source ft.RestoreSource, guests ...st
 	if r.isolated { // A rehearsal is not continued.
 		return "the command after " + phrase.RemoveRehearsal
 	}
-	words := []string{"ftctl restore"}
-	for _, guest := range guests {
-		words = append(words, text.Shell(guest))
-	}
+	words := []string{"ftctl restore {}"}
 	if r.fromRecoveryInstance {
 		words = append(words, "--home")
 	} else {
@@ -332,5 +329,5 @@ func (r *clusterRestore) resumeCommandLine(source ft.RestoreSource, guests ...st
 	for _, dir := range r.bootFiles {
 		words = append(words, "--boot-files", text.Shell(dir))
 	}
-	return strings.Join(words, " ") + restoring.ArchiveFlag(r.initialStatus, source)
+	return text.Command(strings.Join(words, " ")+restoring.ArchiveFlag(r.initialStatus, source), guests...)
 }

@@ -281,7 +281,7 @@ func (r *restoreRun) show(p *ui.Page, guests []restoredGuest) {
 		case r.isolated:
 			p.Linef("%s was started as %s", point, g.Name)
 		default:
-			p.Linef("%s is running as %s\n  It writes to %s\n  Its restore point is kept until you run ftctl restore %s --remove", point, g.Name, g.Dir, text.Shell(g.Name))
+			p.Linef("%s is running as %s\n  It writes to %s\n  Its restore point is kept until you run %s", point, g.Name, g.Dir, text.Command("ftctl restore {} --remove", g.Name))
 		}
 		for _, note := range g.Notes {
 			p.Linef("  %s", note)

@@ -29,8 +29,8 @@ func (r *restoreRun) removeRecoveryInstance(ctx context.Context, name string) er
 		return err
 	}
 	if isRunning || !recoveryInstance.IsReturned() {
-		r.Warn("to keep the data of %s, run ftctl restore %s --home in the cluster, which replaces the current data of %s",
-			recoveryInstance.Name, text.Shell(original), original)
+		r.Warn("to keep the data of %s, run %s in the cluster, which replaces the current data of %s",
+			recoveryInstance.Name, text.Command("ftctl restore {} --home", original), original)
 		loss := fmt.Sprintf("the data that %s wrote until %s exists only here, and would be lost",
 			recoveryInstance.Name, recoveryInstance.LastWrite().Format(time.DateTime))
 		if !recoveryInstance.IsConnected() { // Without a network, the instance has served no clients, so a warning is enough.

@@ -193,10 +193,10 @@ func (r *restoreRun) candidatesOf(h restore.History) ([]store.Point, error) {
 	}
 	i := slices.IndexFunc(h.Points, func(p store.Point) bool { return p.Number == number })
 	if i < 0 {
-		return nil, exit.New(exit.Usage, fmt.Sprintf("%s has no restore point %d", h.Name, number), "ftctl points "+text.Shell(h.Name)+" lists them")
+		return nil, exit.New(exit.Usage, fmt.Sprintf("%s has no restore point %d", h.Name, number), text.Command("ftctl points", h.Name)+" lists them")
 	}
 	if damage := h.Points[i].Damaged; damage != "" {
-		return nil, exit.New(exit.Failed, fmt.Sprintf("restore point %d is damaged, because %s", number, damage), "ftctl points "+text.Shell(h.Name)+" lists the others")
+		return nil, exit.New(exit.Failed, fmt.Sprintf("restore point %d is damaged, because %s", number, damage), text.Command("ftctl points", h.Name)+" lists the others")
 	}
 	return h.Points[i : i+1], nil
 }

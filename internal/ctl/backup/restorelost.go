@@ -35,7 +35,7 @@ func (r *clusterRestore) reportSkipped() {
 		r.Say("Not restored, because the cluster has a usable copy: %s.", phrase.List(names, len(names)))
 	}
 	for _, name := range phrase.InOrder(r.skipped.down) {
-		r.Warn("%s is down, and is skipped because a host may still have newer data; see ftctl status %s", name, text.Shell(name))
+		r.Warn("%s is down, and is skipped because a host may still have newer data; see %s", name, text.Command("ftctl status", name))
 	}
 }
 

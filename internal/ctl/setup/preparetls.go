@@ -172,7 +172,7 @@ func (p *preparation) checkRestartIsHarmless(ctx context.Context) error {
 			return err
 		}
 		if !slices.ContainsFunc(job, noJob.MatchString) {
-			return fmt.Errorf("a restart of libvirt would abort a job of %s; wait until virsh domjobinfo %s shows none", guest, text.Shell(guest))
+			return fmt.Errorf("a restart of libvirt would abort a job of %s; wait until %s shows none", guest, text.Command("virsh domjobinfo", guest))
 		}
 	}
 	if p.kind == modular { // virtsecretd has the secrets, and is not restarted.

@@ -200,7 +200,7 @@ func (l *Ledger) offerFailover(e Entry, record ft.FailoverRecord) {
 	record.Offered = true
 	record.Replicated = f.Replicated
 	l.setRecord(record)
-	offer := fmt.Sprintf("%s can be failed over to %s: ftctl failover %s", f.Called(), f.To, text.Shell(f.Called()))
+	offer := fmt.Sprintf("%s can be failed over to %s: %s", f.Called(), f.To, text.Command("ftctl failover", f.Called()))
 	if f.Detail != "" { // A plain "ftctl failover" would be refused, so give the reason instead of the command.
 		offer = fmt.Sprintf("%s can be failed over to %s, but %s", f.Called(), f.To, f.Detail)
 	}

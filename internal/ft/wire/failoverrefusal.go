@@ -65,23 +65,23 @@ func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 		return refused(v.UnsafeReason, "forcing it does not help here")
 	// The primary is still serving (PrimaryIsServing), and an operator has suspended its mirroring, as is done for a libvirt backup.
 	case v.UnsafeReason != "" && v.PrimaryIsServing && v.Protection.Suspended != nil:
-		resume := fmt.Sprintf("when its backup has finished, run ftctl suspend-mirror %s --end", text.Shell(guest))
-		return refused(v.UnsafeReason, fmt.Sprintf("%s; once it is protected again, move it with ftctl switch %s", resume, text.Shell(guest)))
+		resume := fmt.Sprintf("when its backup has finished, run %s", text.Command("ftctl suspend-mirror {} --end", guest))
+		return refused(v.UnsafeReason, fmt.Sprintf("%s; once it is protected again, move it with %s", resume, text.Command("ftctl switch", guest)))
 	// The primary is still serving, so its host is alive too.
 	case v.UnsafeReason != "" && v.PrimaryIsServing:
-		return refused(v.UnsafeReason, fmt.Sprintf("ftctl switch %s moves a guest whose host is alive; if the host has just failed, try again in a few seconds", text.Shell(guest)))
+		return refused(v.UnsafeReason, fmt.Sprintf("%s moves a guest whose host is alive; if the host has just failed, try again in a few seconds", text.Command("ftctl switch", guest)))
 	case v.UnsafeReason != "" && outdatedIsSafeSoon:
-		lossy := fmt.Sprintf("if its host stays unreachable for a few more seconds, ftctl failover %s --outdated is the last resort; %s", text.Shell(guest), v.Outdated.LossDescription)
+		lossy := fmt.Sprintf("if its host stays unreachable for a few more seconds, %s is the last resort; %s", text.Command("ftctl failover {} --outdated", guest), v.Outdated.LossDescription)
 		return refused(v.UnsafeReason, LosslessFirst(v.Outdated.LosslessAdvice, lossy))
 	case v.UnsafeReason != "" && v.Outdated != nil && v.Outdated.UnsafeReason == "":
-		lossy := fmt.Sprintf("as a last resort, start it with ftctl failover %s --outdated; %s", text.Shell(guest), v.Outdated.LossDescription)
+		lossy := fmt.Sprintf("as a last resort, start it with %s; %s", text.Command("ftctl failover {} --outdated", guest), v.Outdated.LossDescription)
 		return refused(v.UnsafeReason, LosslessFirst(v.Outdated.LosslessAdvice, lossy))
 	case v.UnsafeReason != "":
-		return refused(v.UnsafeReason, "forcing it does not help here; see ftctl status "+text.Shell(guest))
+		return refused(v.UnsafeReason, "forcing it does not help here; see "+text.Command("ftctl status", guest))
 	// The guest's definition was changed while it was stopped, and the replica does not have the changes. Accepting that loss
 	// also requires --outdated.
 	case v.Protection != nil && v.Protection.DefinitionChanges != "" && !r.Outdated:
-		lossy := fmt.Sprintf("ftctl failover %s --force --outdated starts it without these changes", text.Shell(guest))
+		lossy := fmt.Sprintf("%s starts it without these changes", text.Command("ftctl failover {} --force --outdated", guest))
 		v.ReasonCodes = nil // They belong to a risk that this refusal does not name.
 		return refused(v.Protection.DefinitionChanges, LosslessFirst(v.LosslessAdvice, lossy))
 	case r.Force:

@@ -39,7 +39,7 @@ func isFinal(err error) bool { return err == nil || errors.As(err, new(refusal))
 
 // refuse returns a refusal that points to the guest's status.
 func (r request) refuse(why string) error {
-	return refusal(fmt.Sprintf("%s must not start on this host, because %s. See ftctl status %s", r.name, why, text.Shell(r.name)))
+	return refusal(fmt.Sprintf("%s must not start on this host, because %s. See %s", r.name, why, text.Command("ftctl status", r.name)))
 }
 
 // decide returns nil if libvirt may start the guest.
@@ -49,7 +49,7 @@ func (s *Service) decide(ctx context.Context, r request) error {
 	switch {
 	case state.IsRetired():
 		return refusal(fmt.Sprintf("this copy of %s is stale, because another host has taken over. To avoid data loss, use the guest on that host. ", r.name) +
-			"To start this copy and lose all later writes, first run ftctl free " + text.Shell(r.name))
+			"To start this copy and lose all later writes, first run " + text.Command("ftctl free", r.name))
 	case m == nil && !r.hasMetadata: // The hook's list of protected guests is out of date.
 		return nil
 	case m == nil:
@@ -87,7 +87,7 @@ func (s *Service) untilAnswered(ctx context.Context, r request, attempt func(con
 		if clock.Sleep(ctx, askAgainAfter) != nil {
 			s.o.Log.Warn().Err(err).Str("guest", r.name).Msg("neither a leader nor all replicas have confirmed that the guest may start")
 			return refusal(fmt.Sprintf("%s may be running on another host, and neither a leader nor all of its replicas answer. ", r.name) +
-				"If you are sure that it runs nowhere else, first run ftagent allow-start " + text.Shell(r.name))
+				"If you are sure that it runs nowhere else, first run " + text.Command("ftagent allow-start", r.name))
 		}
 	}
 }

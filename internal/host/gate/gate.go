@@ -112,7 +112,7 @@ func (gate Gate) refuse(g ft.Guest, why string) error {
 	return &ft.Fault{
 		Code: ft.FaultRefused,
 		Text: fmt.Sprintf("%s may not run on %s, because %s", g.Name, gate.Host, why),
-		Hint: "ftctl status " + text.Shell(g.Name),
+		Hint: text.Command("ftctl status", g.Name),
 	}
 }
 

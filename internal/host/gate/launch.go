@@ -78,7 +78,7 @@ func (gate Gate) Explain(g ft.Guest, err error) error {
 	return &ft.Fault{
 		Code: ft.FaultRefused, Cause: ft.CauseCannotStart,
 		Text: fmt.Sprintf("%s cannot start %s (%s)", gate.Host, g.Name, text.Verbatim(reasonOf(err))),
-		Hint: "ftctl status " + text.Shell(g.Name),
+		Hint: text.Command("ftctl status", g.Name),
 	}
 }
 

@@ -224,7 +224,7 @@ func (p *planner) guestTarget(name string) string {
 func (j *job) checkNotSaved(ctx context.Context) error {
 	saved, err := j.o.Libvirt.IsSaved(ctx, j.UUID)
 	if saved {
-		remedy := fmt.Sprintf("start it first, or run on %s: virsh managedsave-remove %s", j.o.Host, text.Shell(j.Guest))
+		remedy := fmt.Sprintf("start it first, or run on %s: %s", j.o.Host, text.Command("virsh managedsave-remove", j.Guest))
 		return finalError{errors.New("its saved memory would not match the restored disks; " + remedy)}
 	}
 	return err

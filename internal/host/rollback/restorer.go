@@ -161,7 +161,7 @@ func (r *Restorer) forget(uuid string) {
 
 // refuse returns the refusal "GUEST why on HOST".
 func refuse(request wire.RestoreRequest, why string) error {
-	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s %s on %s", request.Guest, why, request.Host), Hint: "ftctl status " + text.Shell(request.Guest)}
+	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s %s on %s", request.Guest, why, request.Host), Hint: text.Command("ftctl status", request.Guest)}
 }
 
 // serve is the goroutine of a job. It starts initialWork, and then handles the job's requests until the job is closed. It

@@ -3,7 +3,6 @@ package restores
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
@@ -75,15 +74,12 @@ func repeatCommand(s *overview.Status, l *ledger.Ledger, r ft.RestoreProgress) s
 	}
 	var members []string
 	for _, uuid := range r.Members {
-		members = append(members, text.Shell(cmp.Or(names[uuid], uuid)))
+		members = append(members, cmp.Or(names[uuid], uuid))
 	}
 	slices.SortFunc(members, text.CompareNatural)
-	operands, flags := strings.Join(members, " "), " --in-place"
+	flags := " --in-place"
 	if len(l.ArchiveReports.Archives) > 1 {
 		flags += " --archive " + r.Source.Archive
 	}
-	if slices.ContainsFunc(r.Members, func(uuid string) bool { return strings.HasPrefix(names[uuid], "-") }) {
-		return "ftctl restore" + flags + " -- " + operands
-	}
-	return "ftctl restore " + operands + flags
+	return text.Command("ftctl restore {}"+flags, members...)
 }

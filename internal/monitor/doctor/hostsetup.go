@@ -77,7 +77,7 @@ func checkCOLOThreads(r *examination) (all []Finding) {
 			all = append(all, Finding{
 				Code: "colo-thread", Severity: Warning, Host: c.Host, What: fmt.Sprintf("virsh domstats crashes libvirtd, because of the name of an I/O thread of %s", guest),
 				Why: "Monitoring that requests all statistics also crashes it. Migrations then fail, and no guest can be paused meanwhile.",
-				Do:  "ftctl switch " + text.Shell(guest),
+				Do:  text.Command("ftctl switch", guest),
 			})
 		}
 	}

@@ -2,7 +2,6 @@ package summary
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"ftagent/internal/base/text"
@@ -70,10 +69,7 @@ func failoverFlags(r overview.Recovery) (flags string, can bool) {
 // Command returns a shell command line with a name as its argument. The name is quoted if necessary, and follows "--" if it
 // looks like a flag.
 func Command(program, name, flags string) string {
-	if strings.HasPrefix(name, "-") {
-		return program + flags + " -- " + text.Shell(name)
-	}
-	return program + " " + text.Shell(name) + flags
+	return text.Command(program+" {}"+flags, name)
 }
 
 // FormatCommand formats a command for use in a sentence, with the host on which to run it if there is one.

@@ -161,7 +161,7 @@ func (c *comparison) compareProtection(entry Guest, g *wire.ConfiguredGuest, ord
 		change.Action = Add
 		change.compare("kind", "", step.Kind)
 	} else if step.Kind != g.Kind {
-		c.problems.addf(entry.Kind.Line, "%s is %s; for another kind of protection, first run ftctl unprotect %s", entry.Name, phrase.Kind(g.Kind), text.Shell(g.Name))
+		c.problems.addf(entry.Kind.Line, "%s is %s; for another kind of protection, first run %s", entry.Name, phrase.Kind(g.Kind), text.Command("ftctl unprotect", g.Name))
 	}
 	c.compareReplicas(&step, &change)
 	c.compareStart(&step, &change, orders)

@@ -114,7 +114,7 @@ func (g *Resize) retry(r *operation.Run, err error) error {
 		r.Warn("no response yet; retrying the request")
 	}
 	g.hasWarned = true
-	r.IfInterrupted("interrupted: the resize continues if it has already begun", "ftctl status "+text.Shell(g.Names()))
+	r.IfInterrupted("interrupted: the resize continues if it has already begun", text.Command("ftctl status", g.Names()))
 	return operation.Again(err, resizeTimeout)
 }
 
@@ -138,11 +138,11 @@ func runningGuest(s overview.Status, name string) (g overview.GuestStatus, err e
 	name = g.Name
 	switch {
 	case g.State == overview.ServiceOff && p != nil && p.Mechanism.Has(ft.DiskReplica):
-		err = &ft.Fault{Code: ft.FaultRefused, Text: name + " is shut off, and its disks and their replicas can be resized only while it is running", Hint: "ftctl start " + text.Shell(name)}
+		err = &ft.Fault{Code: ft.FaultRefused, Text: name + " is shut off, and its disks and their replicas can be resized only while it is running", Hint: text.Command("ftctl start", name)}
 	case g.State == overview.ServiceOff:
 		err = &ft.Fault{Code: ft.FaultRefused, Text: name + " is shut off", Hint: fmt.Sprintf("start it, or use virsh vol-resize on %s", g.Host)}
 	case g.State == overview.ServiceDown:
-		err = &ft.Fault{Code: ft.FaultUnavailable, Text: name + " is down", Hint: "ftctl status " + text.Shell(name)}
+		err = &ft.Fault{Code: ft.FaultUnavailable, Text: name + " is down", Hint: text.Command("ftctl status", name)}
 	}
 	return g, operation.PreferRollback(s, g.Pair, err)
 }

@@ -121,7 +121,7 @@ func Details(name string) string {
 	if group, _, member := strings.Cut(name, "/"); member {
 		return "ftctl group show " + group
 	}
-	return "ftctl explain " + text.Shell(name)
+	return text.Command("ftctl explain", name)
 }
 
 // whyWaiting explains why a secondary that could be moved has not started to move. run is the most recent plan, or nil if that

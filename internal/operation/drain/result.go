@@ -39,7 +39,7 @@ func (d *Drainer) Finish(ctx context.Context, l Leader, r *operation.Run) error 
 	if slices.ContainsFunc(blocked[0].SecondaryHosts(), func(h ft.HostID) bool { return !blocked[0].Disallows(h) }) {
 		why = "its replica is also being drained"
 	}
-	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: %s", name, d.Target, why), "ftctl explain "+text.Shell(name))
+	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: %s", name, d.Target, why), text.Command("ftctl explain", name))
 }
 
 // checkRemaining returns an error if a plan leaves replicas or group members on the hosts. s is the cluster before the plan.

@@ -47,8 +47,8 @@ func (o *obstacles) addBatch(ctx context.Context, l Leader, s *operation.State, 
 		o.fatal = append(o.fatal, phrase.SomeHosts(batch)+": "+why)
 	}
 	if names := unprotectedWithout(&s.Status, batch); names != nil {
-		const format = "%s would be unprotected without %s, because too few replicas are in sync: ftctl status %s"
-		o.fatal = append(o.fatal, fmt.Sprintf(format, phrase.SomeOf(names), phrase.SomeHosts(batch), text.Shell(names[0])))
+		const format = "%s would be unprotected without %s, because too few replicas are in sync: %s"
+		o.fatal = append(o.fatal, fmt.Sprintf(format, phrase.SomeOf(names), phrase.SomeHosts(batch), text.Command("ftctl status", names[0])))
 	}
 	o.addPairs(s.Status.Pairs, batch)
 	if err := o.addMembers(snapshot, batch); err != nil {
@@ -72,7 +72,7 @@ func (o *obstacles) addPairs(pairs []overview.PairStatus, hosts []ft.HostID) {
 		case p.Protection.Unready != "":
 			o.fatal = append(o.fatal, fmt.Sprintf("%s cannot be moved off %s now: %s", p.Called(), p.Primary.Host, p.Protection.Unready))
 		case slices.Contains([]ft.Protection{ft.ProtectionSeeding, ft.ProtectionUnprotected, ft.ProtectionDegraded}, p.Protection.State):
-			o.fatal = append(o.fatal, fmt.Sprintf("%s cannot be moved off %s now, because its replica is not in sync: ftctl status %s", p.Called(), p.Primary.Host, text.Shell(p.Called())))
+			o.fatal = append(o.fatal, fmt.Sprintf("%s cannot be moved off %s now, because its replica is not in sync: %s", p.Called(), p.Primary.Host, text.Command("ftctl status", p.Called())))
 		}
 	}
 }

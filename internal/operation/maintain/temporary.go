@@ -87,7 +87,7 @@ func (c *Record) dropTemporary(ctx context.Context) (err error) {
 		return err
 	}
 	what := fmt.Sprintf("the temporary replica of %s was not removed: %s", text.List(names), firstLine(err))
-	return exit.New(exit.Failed, what, "ftctl protect "+text.Shell(names[0])+" --replicas 1 removes it")
+	return exit.New(exit.Failed, what, text.Command("ftctl protect {} --replicas 1", names[0])+" removes it")
 }
 
 // temporarySpecs returns a request for count replicas for each guest in the round's Temporary list for which selected returns

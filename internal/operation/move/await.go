@@ -110,7 +110,7 @@ func nextView(ctx context.Context, l Failovers, name string, v wire.FailoverView
 		return v, err
 	case v.Record.Failover != nil && next.Record.Failover == nil: // The record was deleted when the guest's protection ended.
 		why := fmt.Sprintf("%s was unprotected in the meantime, so it is not known whether it has moved to %s", name, v.Record.Failover.To)
-		return next, exit.New(exit.Unavailable, why, "ftctl status "+text.Shell(name))
+		return next, exit.New(exit.Unavailable, why, text.Command("ftctl status", name))
 	default:
 		return next, nil
 	}
@@ -164,7 +164,7 @@ func (m *Mover) settle(ctx context.Context, r *operation.Run) {
 		return len(pairs) == 0
 	})
 	for _, p := range pairs {
-		r.Note(p.Called(), fmt.Sprintf("not all of its replicas are known to be in sync yet; see ftctl status %s", text.Shell(p.Called())))
+		r.Note(p.Called(), fmt.Sprintf("not all of its replicas are known to be in sync yet; see %s", text.Command("ftctl status", p.Called())))
 	}
 }
 

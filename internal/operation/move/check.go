@@ -22,14 +22,14 @@ func MaySwitch(p overview.PairStatus) error {
 	case !p.Mechanism.IsMirroredOrCOLO():
 		return &ft.Fault{Code: ft.FaultInput, Text: p.Called() + " is a replicated pair: switch it with its application's tools"}
 	case p.Suspended():
-		hint := fmt.Sprintf("when its backup has finished, run ftctl suspend-mirror %s --end; try again once it is protected", text.Shell(p.Called()))
+		hint := fmt.Sprintf("when its backup has finished, run %s; try again once it is protected", text.Command("ftctl suspend-mirror {} --end", p.Called()))
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: %v", p.Called(), p.Protection.Suspended), Hint: hint}
 	case p.MovablePrimary() == nil:
-		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " cannot be switched, because it is not running", Hint: "ftctl status " + text.Shell(p.Called())}
+		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " cannot be switched, because it is not running", Hint: text.Command("ftctl status", p.Called())}
 	case p.Stopped == overview.ServiceDown && (p.Lost == overview.LostPrimary || p.Lost == overview.LostBoth):
 		return hostIsDead(p, p.Primary.Host)
 	case len(p.Secondaries) == 0:
-		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no " + phrase.Secondary(p.Mechanism), Hint: "ftctl protect " + text.Shell(p.Called())}
+		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no " + phrase.Secondary(p.Mechanism), Hint: text.Command("ftctl protect", p.Called())}
 	case p.Protection != nil && p.Protection.Unready != "": // The guest could not serve its clients on the host of its secondary.
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: %s", p.Called(), p.Protection.Unready), Hint: "fix that first; see ftctl status"}
 	}
@@ -38,7 +38,7 @@ func MaySwitch(p overview.PairStatus) error {
 
 func hostIsDead(p overview.PairStatus, host ft.HostID) error {
 	why := fmt.Sprintf("%s cannot be switched, because its host, %s, is dead", p.Called(), host)
-	return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl failover " + text.Shell(p.Called())}
+	return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: text.Command("ftctl failover", p.Called())}
 }
 
 // checkHostsAlive returns an error if a guest's host or its destination is dead. The leader's own refusal would look temporary, and the

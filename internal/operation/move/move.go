@@ -148,7 +148,7 @@ func newHost(record ft.FailoverRecord) ft.HostID {
 // notYetThere returns the error of a step for which the status does not show the guest or its replica in their places yet.
 func (move *Move) notYetThere() error {
 	return operation.Again(&ft.Fault{
-		Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Hint: "ftctl status " + text.Shell(move.Route.Guest),
+		Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Hint: text.Command("ftctl status", move.Route.Guest),
 		Text: fmt.Sprintf("%s has not reached %s, because the guest or its replica was moved or stopped in the meantime", move.Route.Guest, move.To),
 	}, operation.PairChangeTimeout)
 }
@@ -171,7 +171,7 @@ func (m *Mover) fail(r *operation.Run, move *Move, err error) error {
 func (move *Move) midway(host ft.HostID, message string) (_, hint string) {
 	name := move.Route.Guest
 	message += fmt.Sprintf("\n%s was last seen on %s, while moving from %s to %s", name, host, move.From, move.To)
-	return message, fmt.Sprintf("ftctl status %[1]s shows where it is; ftctl switch %[1]s --to %[2]s continues from there", text.Shell(name), move.To)
+	return message, fmt.Sprintf("%s shows where it is; %s continues from there", text.Command("ftctl status", name), text.Command("ftctl switch {} --to "+string(move.To), name))
 }
 
 // newSecondary returns the step that a COLO pair needs at its destination. Its switchover is a failover, which leaves it without a secondary.

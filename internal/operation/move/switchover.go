@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"ftagent/internal/base/text"
@@ -136,12 +135,12 @@ func (move *Move) sayItContinues(r *operation.Run, p overview.PairStatus) {
 	var rest []string
 	for _, g := range r.GuestsOfSteps() {
 		if g != move.Guest {
-			rest = append(rest, text.Shell(g.Name))
+			rest = append(rest, g.Name)
 		}
 	}
 	if len(rest) > 0 {
 		message += "; " + phrase.CountOf(len(rest), "other guest was not moved", "other guests were not moved")
-		hint += "; to move the rest, run ftctl switch " + strings.Join(rest, " ")
+		hint += "; to move the rest, run " + text.Command("ftctl switch", rest...)
 	}
 	if move.Leaves != "" {
 		message, hint = move.midway(operation.GuestOf(r.Status, move.Pair).Host, message)
@@ -177,7 +176,7 @@ func (move *Move) afterFailure(ctx context.Context, l Leader, r *operation.Run, 
 		return plans.Retry(ctx, l, r, err)
 	case f != nil && isLost(r.Status, f.From): // The guest does not stay there.
 		why := fmt.Sprintf("the switchover of %s to %s has failed, because %s is lost", p.Called(), f.To, f.From)
-		return exit.New(exit.Failed, why, "ftctl status "+text.Shell(p.Called())+" shows whether it has been failed over")
+		return exit.New(exit.Failed, why, text.Command("ftctl status", p.Called())+" shows whether it has been failed over")
 	case r.IsEnding() || f == nil && !operation.IsBusy(err):
 		return err
 	case f != nil && f.Refused == ft.RefusedMember:
@@ -255,7 +254,7 @@ func lostReplicaHint(ctx context.Context, l Leader, r *operation.Run, p overview
 		case v.Protection.State == ft.ProtectionSeeding:
 			hint = p.Called() + " is unprotected now, until its replica is in sync again; see ftctl status"
 		case v.Protection.State == ft.ProtectionUnprotected, v.Protection.State == ft.ProtectionDegraded && v.To == "":
-			hint = fmt.Sprintf("%s is unprotected now; ftctl status %s shows when it gets a replica again", p.Called(), text.Shell(p.Called()))
+			hint = fmt.Sprintf("%s is unprotected now; %s shows when it gets a replica again", p.Called(), text.Command("ftctl status", p.Called()))
 		}
 		return hint != ""
 	})

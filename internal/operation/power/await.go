@@ -92,7 +92,7 @@ func (g *Power) timedOut(m *member) error {
 	case g.isStart():
 		return failed(m, "%s was started on %s, but is still not running after %v", m.name, m.response.Host, g.Wait)
 	}
-	force := "ftctl stop " + text.Shell(m.name) + " --force powers it off, which loses writes that it has not flushed"
+	force := text.Command("ftctl stop {} --force", m.name) + " powers it off, which loses writes that it has not flushed"
 	hint := wire.LosslessFirst("to lose no data, wait, or shut it down from inside the guest", force)
 	return exit.New(exit.Failed, fmt.Sprintf("%s is still running on %s after %v", m.name, m.response.Host, g.Wait), hint)
 }
@@ -101,7 +101,7 @@ func failed(m *member, format string, args ...any) error {
 	return exit.New(exit.Failed, fmt.Sprintf(format, args...), statusHint(m.name))
 }
 
-func statusHint(name string) string { return "ftctl status " + text.Shell(name) }
+func statusHint(name string) string { return text.Command("ftctl status", name) }
 
 // isStoppedAgain reports whether someone has stopped a guest whose start began at the given time. Such a guest would otherwise keep
 // its start waiting, and with it the next start. The status may have missed both the process and its end.

@@ -167,6 +167,6 @@ func (g *Power) isShuttingDown(guest *overview.GuestStatus) bool {
 }
 
 func stillShuttingDown(name string) error {
-	hint := "repeat ftctl start --all when it is off; if it has ignored the shutdown, run ftctl start " + text.Shell(name)
+	hint := "repeat ftctl start --all when it is off; if it has ignored the shutdown, run " + text.Command("ftctl start", name)
 	return exit.New(exit.Failed, name+" has not finished the shutdown that ftctl stop --all requested", hint)
 }

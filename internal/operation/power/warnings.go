@@ -61,7 +61,7 @@ func WarnOfRecoveryInstance(warn func(format string, args ...any), s overview.St
 		for _, instance := range archive.RecoveryInstances {
 			// Rivalled means that the original has run in the cluster since the recovery instance was started.
 			if g := operation.GuestOf(s, pair); g.Pair != "" && instance.Of == g.UUID && !instance.Rivalled {
-				warn("%s has newer data on the archive %s, and may be running there; run ftctl restore %s --home to return that data to the cluster", g.Name, archive.Name, text.Shell(g.Name))
+				warn("%s has newer data on the archive %s, and may be running there; run %s to return that data to the cluster", g.Name, archive.Name, text.Command("ftctl restore {} --home", g.Name))
 				return true
 			}
 		}

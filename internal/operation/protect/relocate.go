@@ -63,7 +63,7 @@ func (p *guestPlan) planMove(ctx context.Context) (ft.Plan, error) {
 		}
 	}
 	if p.pair == nil || p.pair.MovablePrimary() == nil {
-		return ft.Plan{}, exit.New(exit.Refused, name+" is not running, so its replica cannot be moved", "ftctl status "+text.Shell(name))
+		return ft.Plan{}, exit.New(exit.Refused, name+" is not running, so its replica cannot be moved", text.Command("ftctl status", name))
 	}
 	return plans.Propose(ctx, p.leader, p.state, wire.PlanRequest{Relocate: &wire.Relocation{Pair: p.pair.Name, Host: p.Spec.Host, ReplicaOnly: true}})
 }

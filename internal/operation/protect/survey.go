@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/base/text"
@@ -125,9 +124,9 @@ func (v *Survey) checkWithHosts(ctx context.Context, guests []*wire.Protectable)
 			g.Why = replicas.OnlyMirrors
 		case answer.Restart:
 			g.Why = "it needs a new QEMU process: " + answer.Why
-			g.Remedy = fmt.Sprintf("ftctl protect %s --restart", text.Shell(g.Guest))
+			g.Remedy = text.Command("ftctl protect {} --restart", g.Guest)
 			if answer.Migrate != "" {
-				g.Remedy = fmt.Sprintf("ftctl protect %s --migrate %s", text.Shell(g.Guest), answer.Migrate)
+				g.Remedy = text.Command("ftctl protect {} --migrate "+string(answer.Migrate), g.Guest)
 			}
 		default:
 			continue

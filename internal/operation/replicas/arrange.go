@@ -157,7 +157,7 @@ func rollBack(ctx context.Context, l Leader, r *operation.Run, g *Guest) (hasEnd
 	}
 	err := r.Try(ctx, func() error { return operation.Again(l.UnsetPair(ctx, g.Spec.Pair), operation.PairChangeTimeout) })
 	if name := cmp.Or(g.Request.Guest, g.Ref.Name); err != nil {
-		r.Warn("%s may still be waiting for a replica: %v; to cancel the request, run ftctl unprotect %s", name, err, text.Shell(name))
+		r.Warn("%s may still be waiting for a replica: %v; to cancel the request, run %s", name, err, text.Command("ftctl unprotect", name))
 	}
 	return err == nil
 }

@@ -57,17 +57,17 @@ func DescribeProtected(log operation.Log, s overview.Status, request wire.Protec
 	}
 	line := fmt.Sprintf("%s has its %s on %s (already)", request.Guest, phrase.Secondary(resp.Kind), resp.Secondary.Host)
 	if to := request.To; to != "" && to != resp.Secondary.Host && resp.Kind.Has(ft.DiskReplica) {
-		line += fmt.Sprintf(". To move it, run ftctl protect %s --to %s --move", text.Shell(request.Guest), to)
+		line += ". To move it, run " + text.Command(fmt.Sprintf("ftctl protect {} --to %s --move", to), request.Guest)
 	}
 	return line
 }
 
 // NeedsNewProcess returns the error for a guest that needs a new QEMU process, with a hint on how to get one.
 func NeedsNewProcess(guest string, resp wire.Protecting) error {
-	hint := fmt.Sprintf("ftctl protect %s --restart shuts it down and starts it", text.Shell(guest))
+	hint := fmt.Sprintf("%s shuts it down and starts it", text.Command("ftctl protect {} --restart", guest))
 	switch {
 	case resp.Migrate != "":
-		hint = fmt.Sprintf("ftctl protect %s --migrate %s migrates it live; %s", text.Shell(guest), resp.Migrate, hint)
+		hint = text.Command("ftctl protect {} --migrate "+string(resp.Migrate), guest) + " migrates it live; " + hint
 	case resp.Stays != "":
 		hint += "; a live migration is not possible: " + resp.Stays
 	}
@@ -97,7 +97,7 @@ func FollowMigration(ctx context.Context, l Leader, r *operation.Run, plan strin
 		if m.Phase != ft.MoveDone {
 			why := cmp.Or(m.Detail, m.Code, v.Run.Outcome.String())
 			what := fmt.Sprintf("%s was not migrated to %s: %s; it is on %s and unprotected", move.Domain, move.To, why, currentHost)
-			return exit.New(exit.Failed, what, "ftctl protect "+text.Shell(move.Domain)+" shows the remaining options")
+			return exit.New(exit.Failed, what, text.Command("ftctl protect", move.Domain)+" shows the remaining options")
 		}
 		currentHost = move.To
 	}

@@ -73,7 +73,7 @@ func (w worker) sayRestored() {
 		}
 		w.Say("%s", w.describeResult(m))
 		if instance := m.progress.Source.RecoveryInstance; instance != "" {
-			w.Say("  To clean up on the archive: ftctl restore %s --remove", text.Shell(instance))
+			w.Say("  To clean up on the archive: %s", text.Command("ftctl restore {} --remove", instance))
 		}
 	}
 	if w.isJoint() || !w.members[0].progress.Halted {
@@ -136,22 +136,22 @@ func (b *batch) undoPoints() string {
 // sayUndo shows the commands that undo a restore. That is one command for all members whose undo points are from one instant.
 func (w worker) sayUndo() {
 	archive := ArchiveFlag(w.Status, w.members[0].Request.Source)
-	var names string
+	var names []string
 	var first int
 	for _, m := range w.members {
 		if point := m.commonUndoPoint(); point != 0 {
-			names += " " + text.Shell(m.guest.Name)
+			names = append(names, m.guest.Name)
 			first = cmp.Or(first, point)
 		}
 	}
 	if first != 0 {
-		w.Say("  To undo the restore: ftctl restore%s --in-place --at %d%s", names, first, archive)
+		w.Say("  To undo the restore: %s", text.Command(fmt.Sprintf("ftctl restore {} --in-place --at %d%s", first, archive), names...))
 	}
 	for _, m := range w.members {
 		switch own := m.progress.UndoPoint; {
 		case own == 0, own == m.commonUndoPoint():
 		case m.commonUndoPoint() == 0:
-			w.Say("  To undo the restore: ftctl restore %s --in-place --at %d%s", text.Shell(m.guest.Name), own, archive)
+			w.Say("  To undo the restore: %s", text.Command(fmt.Sprintf("ftctl restore {} --in-place --at %d%s", own, archive), m.guest.Name))
 		default:
 			w.Say("  What %s has written since that instant is in its restore point %d.", m.guest.Name, own)
 		}

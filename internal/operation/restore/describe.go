@@ -90,7 +90,7 @@ func (one Restoration) describeLeftOff(log operation.Log, s overview.Status) {
 	if one.getsReplicas(s) {
 		program = "ftctl"
 	}
-	log.Say("  It stays off%s. To start it: %s start %s", why, program, text.Shell(one.Request.Guest))
+	log.Say("  It stays off%s. To start it: %s", why, text.Command(program+" start", one.Request.Guest))
 }
 
 // describeLostWrites says which writes the restore of a lost guest discards, and what happens to its old copies.

@@ -119,7 +119,7 @@ func (one Restoration) place(s ft.Snapshot, avoided []ft.HostID, original overvi
 		return found.Hosts[0].Host, nil
 	}
 	if len(original.AllowedHosts) > 0 {
-		hint := fmt.Sprintf("%s; or lift the restriction with ftctl protect %s --allowed-hosts ''", found.Remedy, text.Shell(original.Name))
+		hint := fmt.Sprintf("%s; or lift the restriction with %s", found.Remedy, text.Command("ftctl protect {} --allowed-hosts ''", original.Name))
 		return "", exit.New(exit.Refused, fmt.Sprintf("none of the allowed hosts of %s is open and has enough capacity", original.Name), hint)
 	}
 	return "", exit.New(exit.Refused, fmt.Sprintf("no host has enough capacity for %s: %s", one.Request.Guest, found.Reason), found.Remedy)

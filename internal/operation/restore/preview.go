@@ -155,8 +155,8 @@ func (one Restoration) CertainLoss(s overview.Status) string {
 	if hasNamesake(s, nameOrUUID, one.Deleted.UUID) {
 		nameOrUUID = one.Deleted.UUID
 	}
-	return fmt.Sprintf("the replica of %s on %s has newer data than any restore point, and would be discarded; run ftctl failover %s --force to start it with that data",
-		one.Deleted.Name, phrase.SomeHosts(one.Deleted.Replicas), text.Shell(nameOrUUID))
+	return fmt.Sprintf("the replica of %s on %s has newer data than any restore point, and would be discarded; run %s to start it with that data",
+		one.Deleted.Name, phrase.SomeHosts(one.Deleted.Replicas), text.Command("ftctl failover {} --force", nameOrUUID))
 }
 
 // hasLostItsImages reports whether the guest has no usable copy, but its own host still has its definition, so that it is

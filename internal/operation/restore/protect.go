@@ -136,7 +136,7 @@ func (one Restoration) unprotectedDuringPause() string {
 
 // protectCommand returns the command that gives a new guest the protection that it had at its last restore point.
 func (one Restoration) protectCommand() string {
-	command := "ftctl protect " + text.Shell(one.Request.Guest)
+	command := "ftctl protect {}"
 	if one.Archived.Wanted > 1 {
 		command += fmt.Sprint(" --replicas ", min(one.Archived.Wanted, ft.MaxReplicas))
 	}
@@ -149,8 +149,9 @@ func (one Restoration) protectCommand() string {
 	if one.Deleted != nil && len(one.Deleted.AllowedHosts) > 0 {
 		command += " --allowed-hosts " + text.Shell(one.Deleted.AllowedHosts.String())
 	}
+	command = text.Command(command, one.Request.Guest)
 	if one.Archived.Autostart {
-		command += " && ftctl autostart " + text.Shell(one.Request.Guest) + " on"
+		command += " && " + text.Command("ftctl autostart", one.Request.Guest, "on")
 	}
 	return command
 }

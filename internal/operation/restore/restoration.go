@@ -118,7 +118,7 @@ func beingCompleted(open ft.RestoreProgress) error {
 }
 
 // statusCommand returns the command that shows the guest's status.
-func (one Restoration) statusCommand() string { return "ftctl status " + text.Shell(one.Request.Guest) }
+func (one Restoration) statusCommand() string { return text.Command("ftctl status", one.Request.Guest) }
 
 // resumeHint tells the operator how to continue or cancel an unfinished restore.
 func (one Restoration) resumeHint() string {
@@ -129,7 +129,7 @@ func (one Restoration) resumeHint() string {
 }
 
 // CancelCommand returns the command that makes the cluster forget a guest's unfinished restore.
-func CancelCommand(guest string) string { return "ftctl restore " + text.Shell(guest) + " --cancel" }
+func CancelCommand(guest string) string { return text.Command("ftctl restore {} --cancel", guest) }
 
 // ArchiveFlag returns the --archive flag for a suggested command, or an empty string if the cluster has only one archive.
 func ArchiveFlag(s overview.Status, source ft.RestoreSource) string {

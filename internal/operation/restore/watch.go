@@ -216,7 +216,7 @@ func (v *watcher) show() {
 func (w worker) withDamageHint(ctx context.Context, source ft.RestoreSource, failure *exit.Error) error {
 	archived, _ := w.leader.ArchivedGuest(ctx, source.Archive, source.UUID) // Without an answer, the hint stays.
 	if slices.ContainsFunc(archived.Points, func(p wire.PointSummary) bool { return p.Number == source.Point && p.Damaged != "" }) {
-		failure.Hint = fmt.Sprintf("choose another restore point with --at; ftctl points %s --check shows which are intact", text.Shell(archived.Name))
+		failure.Hint = fmt.Sprintf("choose another restore point with --at; %s shows which are intact", text.Command("ftctl points {} --check", archived.Name))
 	}
 	return failure
 }
@@ -262,7 +262,7 @@ func (one Restoration) failure(progress ft.RestoreProgress) *exit.Error {
 		return exit.New(exit.Failed, fmt.Sprintf("%s was restored on %s, but did not start: %s", progress.Guest, progress.Host, progress.Error), one.statusCommand())
 	case progress.Stage == ft.RestoreReady && progress.Source.RecoveryInstance != "":
 		return exit.New(exit.Failed, fmt.Sprintf("%s has not returned from the archive, and may be shut off on both sides: %s", progress.Guest, progress.Error),
-			fmt.Sprintf("run %s to continue the restore; until then, you can start the guest on the archive with virsh start %s", one.RepeatCommand, text.Shell(progress.Source.RecoveryInstance)))
+			fmt.Sprintf("run %s to continue the restore; until then, you can start the guest on the archive with %s", one.RepeatCommand, text.Command("virsh start", progress.Source.RecoveryInstance)))
 	case progress.New, progress.Mixed, progress.IsBarred():
 		return exit.New(exit.Failed, fmt.Sprintf("%s was not restored: %s", progress.Guest, progress.Error), one.resumeHint())
 	}

@@ -152,8 +152,8 @@ func (j *Job) checkOwnDisks() error {
 	if j.Metadata.State() != ft.Diskless {
 		return nil
 	}
-	return protect.Refuse(ft.RefusedDisk, "a disk of %s has failed (%s), and it depends on its replica; run ftctl switch %s",
-		j.Called(), j.Metadata.Replication.LocalDiskFailure, text.Shell(j.Called()))
+	return protect.Refuse(ft.RefusedDisk, "a disk of %s has failed (%s), and it depends on its replica; run %s",
+		j.Called(), j.Metadata.Replication.LocalDiskFailure, text.Command("ftctl switch", j.Called()))
 }
 
 // endDiskless terminates the process that a guest with a failed disk has left behind in a switchover. Its images are stale, so

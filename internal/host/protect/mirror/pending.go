@@ -52,8 +52,8 @@ func (j *Job) checkNextStart(ctx context.Context) error {
 	}
 	_, local, err := hv.WithoutDisks(original.Definition, added)
 	for _, spec := range local {
-		reasons = append(reasons, fmt.Sprintf("its next start adds %s, %s. If you do not want that, run virsh detach-disk %s %s --config",
-			spec.Image, noReplica, text.Shell(j.Definition.Guest().Name), text.Shell(spec.Target)))
+		reasons = append(reasons, fmt.Sprintf("its next start adds %s, %s. If you do not want that, run %s",
+			spec.Image, noReplica, text.Command("virsh detach-disk {} --config", j.Definition.Guest().Name, spec.Target)))
 	}
 	if err != nil || len(reasons) == 0 {
 		return err

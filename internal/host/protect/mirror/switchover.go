@@ -430,8 +430,8 @@ func (s *switchover) resumeOnTarget(ctx context.Context) error {
 // order would be lost. A guest that has only shared disks is refused.
 func (j *Job) sharedDisksToAttach(to ft.HostID) ([]string, error) {
 	if m := j.Metadata.Replication; len(m.Shared) > 0 && m.Copied() == 0 {
-		return nil, protect.Refuse(ft.RefusedMechanism, "%s must be migrated to %s, because all its disks are on shared storage. Run ftctl switch %s with an up-to-date ftctl",
-			j.Called(), to, text.Shell(j.Called()))
+		return nil, protect.Refuse(ft.RefusedMechanism, "%s must be migrated to %s, because all its disks are on shared storage. Run %s with an up-to-date ftctl",
+			j.Called(), to, text.Command("ftctl switch", j.Called()))
 	}
 	return j.Definition.DisksToAttach()
 }
