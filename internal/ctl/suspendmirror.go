@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -45,17 +47,15 @@ func (a *app) suspendMirrorCommand() *cobra.Command {
 		Long:    suspendMirrorLong,
 		Example: "  ftctl suspend-mirror web -- virsh blockcommit web vda --active --pivot\n  ftctl suspend-mirror web -- /usr/local/sbin/backup-guest web\n  ftctl suspend-mirror web --begin --for 1h\n  ftctl suspend-mirror web --end",
 		Args: func(c *cobra.Command, args []string) error {
-			if n := c.ArgsLenAtDash(); n >= 0 {
-				args = args[:n]
-			}
-			return oneArg("GUEST")(c, args)
+			guests, _ := splitAtCommand(c, args)
+			return oneArg("GUEST")(c, guests)
 		},
 	}
 	c.Flags().BoolVar(&begin, "begin", false, "suspend the mirroring, and return")
 	c.Flags().BoolVar(&end, "end", false, "resume the mirroring")
 	c.Flags().DurationVar(&duration, "for", duration, "with --begin: resume after this `TIME` (at most 1d) if there is no --end")
 	return a.setAction(a.changeFlags(c), func(ctx context.Context, args []string) error {
-		command := args[1:]
+		_, command := splitAtCommand(c, args)
 		runsCommand := len(command) > 0
 		switch {
 		case !runsCommand && !begin && !end:
@@ -72,6 +72,21 @@ func (a *app) suspendMirrorCommand() *cobra.Command {
 		}
 		return a.suspendMirror(ctx, args[0], command, duration)
 	})
+}
+
+// splitAtCommand splits the arguments at the "--" that begins the command. A guest whose name looks like a flag has its own "--" before it.
+func splitAtCommand(c *cobra.Command, args []string) (guests, command []string) {
+	n := c.ArgsLenAtDash()
+	if n < 0 {
+		return args, nil
+	}
+	if n > 0 || len(args) == 0 || !strings.HasPrefix(args[0], "-") {
+		return args[:n], args[n:]
+	}
+	if n = slices.Index(args, "--"); n < 0 {
+		return args, nil
+	}
+	return args[:n], args[n+1:]
 }
 
 // suspendMirror runs command while the mirroring of a guest is suspended. If command is empty, it suspends the mirroring for

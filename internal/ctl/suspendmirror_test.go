@@ -174,3 +174,12 @@ func TestBackupSaysUntilWhenItWaits(t *testing.T) {
 		}
 	})
 }
+
+func TestSuspendMirrorAcceptsAGuestThatLooksLikeAFlag(t *testing.T) {
+	for args, want := range map[string]int{"--begin -- -x": exit.Done, "--dry-run -- -x -- true": exit.Done, "-- -x true": exit.Usage, "-- true": exit.Usage} {
+		c := &fake{Reported: overview.Status{Pairs: []overview.PairStatus{lineOf("x", "-x")}}}
+		if got := ftctl(t.Context(), c, strings.Fields("suspend-mirror "+args)...); got.code != want {
+			t.Errorf("%s: %+v, want exit code %d", args, got, want)
+		}
+	}
+}
