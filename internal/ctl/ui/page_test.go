@@ -201,3 +201,14 @@ func TestWhyAMove(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAlarmNamesTheGuestAndNotItsPair(t *testing.T) {
+	p := &Page{}
+	p.notices(overview.Status{
+		Pairs:  []overview.PairStatus{{Name: "my-vm", Mechanism: ft.MechanismMirror, Defined: "my vm"}},
+		Alarms: []ft.Alarm{{Code: ft.AlarmArchive, Pair: "my-vm", Text: "it has no restore point"}},
+	})
+	if got, want := p.String(), "ALARM archive my vm: it has no restore point\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

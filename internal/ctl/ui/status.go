@@ -213,7 +213,7 @@ func (p *Page) notices(s overview.Status) {
 		if alarm.Severity() == ft.SeverityCritical {
 			words[0] = p.paint(styleLoud, "CRITICAL ALARM")
 		}
-		for _, w := range []string{string(alarm.Host), alarm.Pair} {
+		for _, w := range []string{string(alarm.Host), s.Called(alarm.Pair)} {
 			if w != "" {
 				words = append(words, w)
 			}

@@ -57,7 +57,7 @@ func (l *Controller) mayForget(committed ledger.Ledger, h ft.HostID) error {
 		return reasons.ForgetOfLiveHost.With(h, hv.State).Fault(ft.FaultRefused)
 	}
 	if pair := contact.HeartbeatsFrom(&v, h); pair != "" {
-		return reasons.ForgetOfWritingHost.With(h, pair).Fault(ft.FaultRefused)
+		return reasons.ForgetOfWritingHost.With(h, v.Snapshot.Called(pair)).Fault(ft.FaultRefused)
 	}
 	unreachableFor := l.Newest().SilenceOf(time.Now(), &v, h)
 	if required := max(forgetMinSilence, l.cfg().Failover.PromoteAfter); unreachableFor < required {

@@ -28,7 +28,7 @@ func (b API) Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflig
 		}
 		isGroupMember := i >= len(v.Snapshot.Pairs) // Movable lists the members of groups after the pairs.
 		if p.Primary == nil && !isGroupMember || len(p.Secondaries) == 0 {
-			return ft.Preflight{}, reasons.NothingToMove.With(p.Name, phrase.Secondary(p.Mechanism)).Fault(ft.FaultInput)
+			return ft.Preflight{}, reasons.NothingToMove.With(p.Called(), phrase.Secondary(p.Mechanism)).Fault(ft.FaultInput)
 		}
 		if v.Host(r.To) == nil {
 			return ft.Preflight{}, lookup.NoHost(&v, r.To)

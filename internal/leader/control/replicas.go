@@ -111,7 +111,7 @@ func (l *Controller) replicaCount(ctx context.Context, v *ft.View, spec ft.Repli
 	case protected == nil:
 		return 0, reasons.PairNotReportedYet.With(spec.Pair).Fault(ft.FaultUnavailable).Unapplied()
 	case spec.Count > 1 && !p.Mechanism.Has(ft.DiskReplica):
-		return 0, reasons.KindHasOneReplica.With(p.Name, p.Mechanism).Fault(ft.FaultInput)
+		return 0, reasons.KindHasOneReplica.With(p.Called(), p.Mechanism).Fault(ft.FaultInput)
 	// The guest has had no replica since its protection began, because no newer generation (replica number) exists.
 	case spec.Count == 0 && p.Mechanism.Has(ft.DiskReplica) && protected.Protection.Generation <= max(record.LastKnown.BeganGeneration, record.LastKnown.EndedGeneration):
 		return l.cfg().Protect.Replicas, nil

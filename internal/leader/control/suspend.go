@@ -30,19 +30,19 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 	case pair == nil:
 		return suspension, lookup.NoPair(&v, r.Pair)
 	case !pair.Mechanism.Has(ft.Suspendable):
-		return suspension, reasons.KindNotSuspendable.With(r.Pair, pair.Mechanism).Fault(ft.FaultInput)
+		return suspension, reasons.KindNotSuspendable.With(pair.Called(), pair.Mechanism).Fault(ft.FaultInput)
 	}
 	primary := pair.Primary
 	if primary == nil {
 		primary = assess.OffAt(time.Now(), l.StateWith(l.Voter.Ledger()), &v, r.Pair)
 	}
 	if primary == nil || isOffline(&v, primary.Host) {
-		return suspension, reasons.SuspendOfDownGuest.With(r.Pair).Fault(ft.FaultUnavailable).Unapplied()
+		return suspension, reasons.SuspendOfDownGuest.With(pair.Called()).Fault(ft.FaultUnavailable).Unapplied()
 	}
 	if r.ForS > 0 {
 		suspension.Until = time.Now().Add(time.Duration(r.ForS) * time.Second).Truncate(time.Second)
 		if err := switchover.CheckNotMoving(b.Voter.Ledger().Run, r.Pair); err != nil {
-			return suspension, &ft.Refusal{Code: ft.RefusedBusy, Detail: reasons.SuspendDuringMove.With(r.Pair, err).String()}
+			return suspension, &ft.Refusal{Code: ft.RefusedBusy, Detail: reasons.SuspendDuringMove.With(pair.Called(), err).String()}
 		}
 	}
 	if err := api.StopDryRun(ctx); err != nil {

@@ -83,7 +83,7 @@ func (l *Controller) checkUnprotect(v *ft.View, name string) error {
 	case !p.Mechanism.IsMirroredOrCOLO():
 		return reasons.KindNotUnprotectable.With(name, p.Mechanism).Fault(ft.FaultInput)
 	case p.Conflict != "":
-		return reasons.UnprotectInConflict.With(name, p.Conflict).Fault(ft.FaultInput)
+		return reasons.UnprotectInConflict.With(p.Called(), p.Conflict).Fault(ft.FaultInput)
 	}
 	return l.checkNoRollback(v, name)
 }

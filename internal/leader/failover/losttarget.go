@@ -32,7 +32,7 @@ func (p *promoter) whyAwaitsSharedDisks(f ft.Failover) ft.Reason {
 	if !p.isLostLongEnough(f.To) || p.ReleasedSharedDisks(f) {
 		return ft.Reason{}
 	}
-	return reasons.AwaitsSharedDisks.With(f.Pair, f.To)
+	return reasons.AwaitsSharedDisks.With(f.Called(), f.To)
 }
 
 // isUnused reports whether a host says that it has no process of the guest, and at most a replica's definition.

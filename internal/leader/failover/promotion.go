@@ -66,11 +66,11 @@ func (p *promoter) continueFailover(f ft.Failover, attempt *leader.Attempt) {
 	case refusal != nil:
 		p.endRefusedFailover(f, attempt, refusal)
 	case kind == ft.FailoverSwitchover && p.isLostLongEnough(f.From) && p.ranWithoutMetadata(f, attempt):
-		attempt.WaitReason = reasons.AwaitsLastWrites.With(f.Pair, f.From, f.To)
+		attempt.WaitReason = reasons.AwaitsLastWrites.With(f.Called(), f.From, f.To)
 	case !WhyTryNextReplica(p.Cluster, f).IsZero() && !p.TargetMayOpenSharedDisks(f):
 		p.endAsFailed(f, attempt, WhyTryNextReplica(p.Cluster, f))
 	case p.mustAwaitTarget(f, attempt):
-		attempt.TargetLost, attempt.WaitReason = true, reasons.AwaitsLastWrites.With(f.Pair, f.To, f.From)
+		attempt.TargetLost, attempt.WaitReason = true, reasons.AwaitsLastWrites.With(f.Called(), f.To, f.From)
 	case p.isLostLongEnough(f.To) && p.ReleasedSharedDisks(f): // a promoted target has paused its guest by now, so the old primary may continue
 		p.endAsFailed(f, attempt, reasons.HostLost.With(f.To))
 	case p.isLostLongEnough(f.To) && p.endedBeforeHandOver(f):

@@ -48,7 +48,7 @@ func CheckMove(v *ft.View, planned *ft.Pair, m ft.Move) (code string, why ft.Rea
 	case planned == nil || pair == nil:
 		return ft.RefusedNotHere, reasons.ProtectionHasEnded.With(m.Pair)
 	case pair.Conflict != "":
-		return retry.CodeConflict, reasons.InConflict.With(m.Pair, pair.Conflict)
+		return retry.CodeConflict, reasons.InConflict.With(pair.Called(), pair.Conflict)
 	case pair.Mechanism.IsMirroredOrCOLO() && !reported.SameInstance(pair.Primary, planned.Primary):
 		return ft.RefusedPrimary, reasons.MovedSincePlan.With(phrase.PrimaryOf(pair))
 	case pair.Off != nil && planned.Off == nil: // a move planned for a shut-off guest also works if it runs, but not the reverse
@@ -56,17 +56,17 @@ func CheckMove(v *ft.View, planned *ft.Pair, m ft.Move) (code string, why ft.Rea
 	case m.Kind == ft.KindShrink:
 		return replicas.CheckShrink(v, pair, m)
 	case m.Kind == ft.KindProtect && reported.MissingSecondaries(pair) <= 0:
-		return ft.RefusedNotHere, reasons.HasSecondaryAlready.With(m.Pair, phrase.Secondary(pair.Mechanism), pair.FirstSecondary().Host)
+		return ft.RefusedNotHere, reasons.HasSecondaryAlready.With(pair.Called(), phrase.Secondary(pair.Mechanism), pair.FirstSecondary().Host)
 	case m.Kind == ft.KindProtect:
 		return checkNewSecondary(v, *pair, m)
 	case len(pair.Secondaries) == 0:
-		return ft.RefusedNotHere, reasons.NoSecondaryToMove.With(m.Pair, phrase.Secondary(pair.Mechanism))
+		return ft.RefusedNotHere, reasons.NoSecondaryToMove.With(pair.Called(), phrase.Secondary(pair.Mechanism))
 	case !pair.HasSecondaryOn(m.From) || pair.FirstSecondary().UUID != planned.FirstSecondary().UUID:
 		return ft.RefusedNotHere, reasons.NotWherePlanned.With(pair.FirstSecondary().Domain, pair.FirstSecondary().Host, m.From)
 	case pair.Primary == nil:
 		return ft.RefusedPrimary, reasons.GuestNotFound.With(phrase.PrimaryOf(pair))
 	case pair.Pinned:
-		return retry.CodePinned, reasons.PinnedSincePlan.With(m.Pair)
+		return retry.CodePinned, reasons.PinnedSincePlan.With(pair.Called())
 	case reported.StateOf(v, pair.Primary.Host) != ft.StateAlive:
 		// The secondary may be the only remaining copy of the guest, so it must not be touched.
 		return ft.RefusedPrimary, reasons.GuestHostUnreachable.With(pair.Primary.Host, phrase.PrimaryOf(pair), reported.StateOf(v, pair.Primary.Host))
@@ -140,7 +140,7 @@ func checkDestination(v *ft.View, to *ft.Host, pair ft.Pair, m ft.Move) (code st
 		return refusal.Code, ft.Verbatim(refusal.Detail)
 	}
 	if m.To == m.From || m.To == pair.Primary.Host || pair.HasSecondaryOn(m.To) {
-		return ft.RefusedFaultDomain, reasons.DestinationHasGuest.With(m.To, m.Pair)
+		return ft.RefusedFaultDomain, reasons.DestinationHasGuest.With(m.To, pair.Called())
 	}
 	return checkDomain(v, pair, m)
 }

@@ -46,7 +46,7 @@ func (x *Executor) settleProtected(m ft.Move, progress ft.MoveRun, pair ft.Pair)
 	case orderStatus != nil && orderStatus.Phase == ft.OrderFailed:
 		x.failAttempt(m, progress, orderStatus.Code, whyFailed(orderStatus))
 	case x.wasFailedOverMeanwhile(m):
-		x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, reasons.FailedOverDuringMove.With(m.Pair, executor.Host))
+		x.proposeResult(m, ft.MoveFailed, retry.CodeHostDown, reasons.FailedOverDuringMove.With(pair.Called(), executor.Host))
 	case orderStatus != nil && (orderStatus.Phase == ft.OrderChecking || orderStatus.Phase == ft.OrderMigrating):
 		x.abortOrderIfCancelled(m, executor, id)
 		if executor.State == ft.StateDead && x.executingHostLost(m, progress) {

@@ -132,7 +132,7 @@ func (q *startQueue) whyAwaitsDependency(guest dueGuest, waited time.Duration) f
 		case waited >= limit, stage == stageOff, stage == stageUp:
 		case stage == stageExpected && guest.byOperator && waited >= gatherTimeout:
 		default:
-			return reasons.StartAwaitsDependency.With(guest.pair, other, limit)
+			return reasons.StartAwaitsDependency.With(q.View.Snapshot.Called(guest.pair), q.View.Snapshot.Called(other), limit)
 		}
 	}
 	return ft.Reason{}
@@ -146,11 +146,11 @@ func (q *startQueue) whyYields(guest dueGuest, waited time.Duration) ft.Reason {
 	switch {
 	case waited >= q.State.Settings.Start.Timeout:
 	case yieldsTo(q.nextPair):
-		return reasons.StartAwaitsPriority.With(guest.pair, q.nextPair)
+		return reasons.StartAwaitsPriority.With(q.View.Snapshot.Called(guest.pair), q.View.Snapshot.Called(q.nextPair))
 	case yieldsTo(q.expectedPair) && waited < gatherTimeout:
-		return reasons.StartAwaitsPriority.With(guest.pair, q.expectedPair)
+		return reasons.StartAwaitsPriority.With(q.View.Snapshot.Called(guest.pair), q.View.Snapshot.Called(q.expectedPair))
 	case guest.to != "" && q.starting[guest.to] >= startsAtOnce:
-		return reasons.StartAwaitsOthers.With(guest.pair, startsAtOnce, guest.to)
+		return reasons.StartAwaitsOthers.With(q.View.Snapshot.Called(guest.pair), startsAtOnce, guest.to)
 	}
 	return ft.Reason{}
 }

@@ -148,7 +148,7 @@ func verifyAction(now time.Time, v *ft.View, r wire.VerifyRequest, busy map[ft.H
 	}
 	for _, h := range []ft.HostID{p.Primary.Host, host} {
 		if other := busy[h]; other != "" && other != pair && !r.Stop {
-			return leader.VerifyAction{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: reasons.HostBusyVerifying.With(h, other).String()}
+			return leader.VerifyAction{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: reasons.HostBusyVerifying.With(h, v.Snapshot.Called(other)).String()}
 		}
 	}
 	began, protection := now.Truncate(time.Millisecond), v.ProtectedPair(pair).Protection
@@ -166,27 +166,27 @@ func VerifiableReplica(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire
 	p, pairView := ft.PairByName(v.Snapshot.Pairs, pair), v.ProtectedPair(pair)
 	switch {
 	case p == nil || pairView == nil || !p.Mechanism.Has(ft.DiskReplica):
-		return refuse(ft.RefusedMechanism, reasons.NotMirrored.With(pair))
+		return refuse(ft.RefusedMechanism, reasons.NotMirrored.With(v.Snapshot.Called(pair)))
 	case pairView.Protection.State == ft.ProtectionUnknown && ranAtLastReport(v, pairView.UUID):
-		return refuse(ft.RefusedUnreachable, reasons.NotKnownProtected.With(pair, whyUnknown(pairView)))
+		return refuse(ft.RefusedUnreachable, reasons.NotKnownProtected.With(v.Snapshot.Called(pair), whyUnknown(pairView)))
 	case !p.Runs() || pairView.Protection.State == ft.ProtectionUnknown:
-		return refuse(ft.RefusedNotSecondary, reasons.MustBeRunning.With(pair, whyUnknown(pairView)))
+		return refuse(ft.RefusedNotSecondary, reasons.MustBeRunning.With(v.Snapshot.Called(pair), whyUnknown(pairView)))
 	case pairView.Protection.Suspended != nil:
-		return refuse(ft.RefusedNotSecondary, reasons.NoReplicaDuringBackup.With(pair))
+		return refuse(ft.RefusedNotSecondary, reasons.NoReplicaDuringBackup.With(v.Snapshot.Called(pair)))
 	case pairView.Protection.State == ft.ProtectionMoving:
-		return refuse(ft.RefusedNotSecondary, reasons.ReplicaStillMoving.With(pair))
+		return refuse(ft.RefusedNotSecondary, reasons.ReplicaStillMoving.With(v.Snapshot.Called(pair)))
 	case len(p.Secondaries) == 0 || !reported.HasReplicaInSync(pairView.Protection):
-		return refuse(ft.RefusedNotSecondary, reasons.NoReplicaToVerify.With(pair, pairView.Protection.State))
+		return refuse(ft.RefusedNotSecondary, reasons.NoReplicaToVerify.With(v.Snapshot.Called(pair), pairView.Protection.State))
 	case pairView.Protection.Shared:
-		return refuse(ft.RefusedDisk, reasons.NoLocalDiskToVerify.With(pair))
+		return refuse(ft.RefusedDisk, reasons.NoLocalDiskToVerify.With(v.Snapshot.Called(pair)))
 	case !pairView.Protection.Required:
-		return refuse(ft.RefusedVersion, reasons.RelayNotUsedYet.With(pair))
+		return refuse(ft.RefusedVersion, reasons.RelayNotUsedYet.With(v.Snapshot.Called(pair)))
 	}
 	host = cmp.Or(host, p.FirstSecondary().Host)
 	m := pairView.Protection.ReplicaOn(host)
 	isReadable := m.Why.IsZero() || reported.IsOnlyUnready(m.Why) && reported.IsReporting(v.Host(host))
 	if !p.HasSecondaryOn(host) || !isReadable {
-		return refuse(ft.RefusedNotSecondary, ft.JoinReasons("; ", reasons.NoReplicaToVerifyOn.With(pair, host), m.Why))
+		return refuse(ft.RefusedNotSecondary, ft.JoinReasons("; ", reasons.NoReplicaToVerifyOn.With(v.Snapshot.Called(pair), host), m.Why))
 	}
 	return host, wire.SecondaryRef{
 		Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair, UUID: p.Primary.UUID, Generation: cmp.Or(m.Generation, pairView.Protection.Generation),
@@ -210,11 +210,11 @@ func verifiableReplicaOfOff(v *ft.View, pair string, host ft.HostID) (ft.HostID,
 	own, replica := ReplicationOn(v, p.Off.Host, p.Off.UUID), ReplicationOn(v, host, p.Off.UUID)
 	switch {
 	case own == nil || !p.HasSecondaryOn(host):
-		return refuse(ft.RefusedNotSecondary, reasons.OffWithoutReplica.With(pair))
+		return refuse(ft.RefusedNotSecondary, reasons.OffWithoutReplica.With(v.Snapshot.Called(pair)))
 	case len(own.Shared) > 0 && own.Copied() == 0:
-		return refuse(ft.RefusedDisk, reasons.NoLocalDiskToVerify.With(pair))
+		return refuse(ft.RefusedDisk, reasons.NoLocalDiskToVerify.With(v.Snapshot.Called(pair)))
 	case replica == nil || !reported.IsReporting(v.Host(host)):
-		return refuse(ft.RefusedUnreachable, reasons.OffWithUnreportedReplica.With(pair, host))
+		return refuse(ft.RefusedUnreachable, reasons.OffWithUnreportedReplica.With(v.Snapshot.Called(pair), host))
 	}
 	ref := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair, UUID: p.Off.UUID, Generation: own.Replicas().Current().On(host).Generation}
 	return host, ref, nil

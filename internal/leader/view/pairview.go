@@ -63,7 +63,7 @@ func buildPairs(in Inputs, index *reported.Index) (pairs []ft.Pair, pairViews []
 			if p.SplitBrain {
 				code = ft.AlarmSplitBrain
 			}
-			alarms = append(alarms, ft.Alarm{Code: code, Pair: name, Text: reasons.InConflict.With(name, p.Conflict).String()})
+			alarms = append(alarms, ft.Alarm{Code: code, Pair: name, Text: reasons.InConflict.With(p.Called(), p.Conflict).String()})
 		}
 		pairs = append(pairs, p)
 	}
