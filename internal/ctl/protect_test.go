@@ -73,6 +73,7 @@ func TestFailoverCommand(t *testing.T) {
 		},
 		{
 			name: "it does not start", args: "failover web", code: 4, c: &fake{FailoverViews: []wire.FailoverView{stuck}},
+			stdout: "web: it has not started yet, and the leader keeps trying; network 'lab' is missing\n",
 			stderr: "ftctl: web failed to start on host-b: network 'lab' is missing\nftctl: hint: fix the cause on that host; the leader keeps trying\n",
 			want:   wire.FailoverRequest{Pair: "web", By: "ann@host-a"},
 		},

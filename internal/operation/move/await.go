@@ -46,12 +46,17 @@ type Begun struct {
 // switchover, and the promotion of a replicated pair.
 func AwaitFailovers(ctx context.Context, l Failovers, r *operation.Run, all []Begun) error {
 	began, progressShownAt := time.Now(), time.Now()
+	shownTrouble := map[string]string{}
 	_, err := r.AwaitWork(ctx, operation.NoLimit, func() bool {
 		for len(all) > 0 && all[0].hasEnded(ctx, l, time.Since(began)) {
 			all = all[1:]
 		}
 		if len(all) == 0 {
 			return true
+		}
+		if v := all[0].View; v.Trouble != "" && v.Trouble != shownTrouble[v.Pair] {
+			r.Note(all[0].Name, "it has not started yet, and the leader keeps trying; "+v.Trouble)
+			shownTrouble[v.Pair] = v.Trouble
 		}
 		if p := all[0].View.Protection; p != nil && p.Switchover != nil && time.Since(progressShownAt) >= progressInterval {
 			r.Note(all[0].Name, fmt.Sprint(p.Switchover))
