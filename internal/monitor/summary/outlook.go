@@ -3,6 +3,7 @@ package summary
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -101,13 +102,25 @@ func commonRecovery(guests []*overview.GuestStatus) (common overview.RecoverySta
 			common.Detail = ""
 		}
 	}
+	common.Detail = ofEach(len(guests), common.Detail)
 	return common, hostsAre
+}
+
+// singular matches the pronouns with which the leader describes one guest.
+var singular = regexp.MustCompile(`\b[Ii]ts?\b`)
+
+// ofEach makes a text about one guest fit a sentence about count guests.
+func ofEach(count int, detail string) string {
+	if count > 1 && singular.MatchString(detail) {
+		return "for each guest: " + detail
+	}
+	return detail
 }
 
 // openers are the words that are capitalized at the start of a sentence. Any other first word may be the name of a guest or
 // host, and must keep its case.
 var openers = []string{
-	"a", "an", "at", "correct", "fix", "free", "it", "its", "make", "mend", "no", "nobody", "on",
+	"a", "an", "at", "correct", "fix", "for", "free", "it", "its", "make", "mend", "no", "nobody", "on",
 	"repair", "since", "start", "that", "the", "they", "this", "to", "uncordon", "unless", "upgrade", "wait",
 }
 

@@ -92,6 +92,9 @@ func Remedies(s *overview.Status, guests []overview.GuestStatus, incidents []Inc
 		all[n].Guests = append(all[n].Guests, g)
 		all[n].keys = append(all[n].keys, problem.key)
 	}
+	for i := range all {
+		all[i].Outlook = ofEach(len(all[i].Guests), all[i].Outlook)
+	}
 	slices.SortStableFunc(all, func(a, b Remedy) int { return cmp.Compare(b.Severity, a.Severity) })
 	return all
 }

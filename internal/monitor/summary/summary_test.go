@@ -460,3 +460,14 @@ func TestEachCommandOfAnIncidentEndsALine(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestSeveralGuestsAreNotCalledIt(t *testing.T) {
+	recovery := overview.RecoveryStatus{Recovery: overview.RecoveryAutomatic, Detail: "it is being started on host-b"}
+	guests := []*overview.GuestStatus{{Name: "db", RecoveryStatus: recovery}, {Name: "web", RecoveryStatus: recovery}}
+	for i, want := range []string{"db is down. It is being started on host-b", "db, web are down. For each guest: it is being started on host-b"} {
+		part := summary.Part{What: "down", Guests: guests[:i+1], Outlook: summary.Outlook(guests[:i+1]...)}
+		if got := part.String(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
