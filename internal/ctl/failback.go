@@ -81,7 +81,7 @@ func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool)
 		return err
 	}
 	if len(plan.Staying) > 0 && !all {
-		return exit.New(exit.Refused, failback.StaysText(plan.Staying[0]), "")
+		return exit.New(exit.Refused, failback.StaysText(plan.Staying[0]), "").WithReasons(plan.Staying[0].ReasonCodes...)
 	}
 	if len(plan.Moves)+len(plan.Staying) == 0 {
 		return a.Result(plan, nothingToFailBack(args, all))

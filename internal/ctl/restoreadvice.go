@@ -23,5 +23,5 @@ func withRestoreAdvice(ctx context.Context, cl Cluster, pair string, refusal err
 	if g.Recovery != overview.RecoveryRestore {
 		return refusal
 	}
-	return exit.New(exit.Refused, g.Name+" cannot be started, because "+g.Detail, wire.LosslessFirst(g.LosslessAdvice, "run "+g.Help.Line))
+	return exit.New(exit.Refused, g.Name+" cannot be started, because "+g.Detail, wire.LosslessFirst(g.LosslessAdvice, "run "+g.Help.Line)).WithReasons(g.ReasonCodes...)
 }

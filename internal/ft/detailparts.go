@@ -1,6 +1,7 @@
 package ft
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -15,9 +16,9 @@ type DetailParts struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// Refusal returns the reason as a host's refusal with the given code.
+// Refusal returns the reason as a refusal with the given code.
 func (r Reason) Refusal(code string) *Refusal {
-	return &Refusal{Code: code, Detail: r.String(), Parts: DetailParts{ReasonCode: r.kind.Code}}
+	return &Refusal{Code: code, Detail: r.String(), Parts: DetailParts{ReasonCode: cmp.Or(r.Codes()...)}}
 }
 
 // RefusalOn returns the refusal for a problem on a host.

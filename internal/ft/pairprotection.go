@@ -19,6 +19,8 @@ type PairProtection struct {
 	NextAttempt time.Time `json:"next_attempt,omitzero"`
 	// Why the guest could not currently serve on the host of its secondary. Omitted if it could.
 	Unready string `json:"unready,omitempty"`
+	// The codes of the reasons in `unready`. Omitted if it has none.
+	UnreadyCodes []string `json:"unready_codes,omitempty"`
 	// The replica is missing a disk that the guest may need, so only ftctl failover --force would start the guest there.
 	NeedsForce bool `json:"needs_force,omitempty"`
 	// The changes made since the guest was stopped that its replica does not have, in a sentence. Starting from that replica
@@ -95,7 +97,10 @@ type PairProtection struct {
 }
 
 // SetUnready sets WhyUnready and its published text.
-func (p *PairProtection) SetUnready(why Reason) { p.WhyUnready, p.Unready = why, why.String() }
+func (p *PairProtection) SetUnready(why Reason) {
+	p.WhyUnready, p.Unready = why, why.String()
+	p.UnreadyCodes = why.Codes()
+}
 
 // SetChanged sets WhyChanged and its published text.
 func (p *PairProtection) SetChanged(why Reason) {

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/worker"
@@ -32,8 +33,8 @@ func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder
 		return err
 	}
 	g = h.workers.WithCrash(g)
-	refuse := func(why, hint string) error {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s %s on %s", g.Name, why, h.o.Name), Hint: hint}
+	refuse := func(why, hint string, reasonCodes ...string) error {
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s %s on %s", g.Name, why, h.o.Name), Hint: hint, ReasonCodes: reasonCodes}
 	}
 	defer h.o.Leader.ReportSoon()
 	switch {
@@ -49,7 +50,7 @@ func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder
 	case o.Do != wire.PowerDestroy && g.State.Active() && h.leases.AsReported(g).Stopped != ft.StopNone:
 		lossless := fmt.Sprintf("to lose no data, run %s there", text.Command("virsh resume", g.Name))
 		lossy := fmt.Sprintf("%s powers it off, which loses any data that it has not flushed", text.Command("ftctl stop {} --force", g.Name))
-		return refuse(fmt.Sprint("is ", g.Stopped), wire.LosslessFirst(lossless, lossy))
+		return refuse(fmt.Sprint("is ", g.Stopped), wire.LosslessFirst(lossless, lossy), reasons.StoppedOnPurpose.Code)
 	case o.Do == wire.PowerStart:
 		return h.runPowerAction(ctx, g, func(ctx context.Context, _ string) error { return h.leases.StartForOperator(ctx, g) })
 	case o.Do == wire.PowerReboot:

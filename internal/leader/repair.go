@@ -151,7 +151,7 @@ func (s State) Progress(l *ledger.Ledger, pair string) wire.ReplicaProgress {
 	}
 	if repair := s.Repairs[pair]; p.Open() && repair.Asked.Equal(p.At) {
 		planIsRunning := l.Run != nil && l.Run.Outcome == ft.RunRunning
-		p.Waits = repair.WaitReason.String()
+		p.Waits, p.WaitsCodes = repair.WaitReason.String(), repair.WaitReason.Codes()
 		p.WaitsHasCount = repair.WaitReason.Has(reasons.NoHostForNextReplica)
 		p.Held = repair.Held && (l.Controls.Pause != nil || planIsRunning)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"ftagent/internal/cluster/api/published"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/failback"
@@ -56,7 +57,8 @@ func (s *Service) FailBackGuest(ctx context.Context, r published.GuestChange[pub
 		case err != nil:
 			return err
 		case len(goal.Shown.Staying) > 0:
-			return refused(failback.StaysText(goal.Shown.Staying[0]), "")
+			stays := goal.Shown.Staying[0]
+			return &ft.Fault{Code: ft.FaultRefused, Text: failback.StaysText(stays), NotApplied: true, ReasonCodes: stays.ReasonCodes}
 		}
 		return s.noteEffect(ctx, p, goal)
 	})

@@ -26,7 +26,7 @@ type Error struct {
 	// CoversRequest is true if Code already accounts for one request that the cluster has accepted, such as a switchover that
 	// the hosts then refused. AfterChanges does not count that request as a change.
 	CoversRequest bool `json:"covers_request,omitempty"`
-	// ReasonCodes are those of the fault that this error restates. Between programs, they travel in that fault.
+	// ReasonCodes are those of the reasons that this error repeats. Between programs, they travel in a fault.
 	ReasonCodes []string `json:"-"`
 }
 
@@ -38,6 +38,12 @@ func Restate(err error, code int, text, hint string) *Error {
 	return &Error{Code: code, Text: text, Hint: hint, ReasonCodes: ReasonCodesOf(err)}
 }
 
+// WithReasons sets the codes of the reasons that the error repeats, and returns the error.
+func (e *Error) WithReasons(codes ...string) *Error {
+	e.ReasonCodes = codes
+	return e
+}
+
 // ReasonCodesOf returns the codes of the reasons in an error, if it has any.
 func ReasonCodesOf(err error) []string {
 	if fault, isFault := errors.AsType[*ft.Fault](err); isFault {
@@ -45,6 +51,9 @@ func ReasonCodesOf(err error) []string {
 	}
 	if restated, isRestated := errors.AsType[*Error](err); isRestated {
 		return restated.ReasonCodes
+	}
+	if refusal, isRefusal := errors.AsType[*ft.Refusal](err); isRefusal && refusal.Parts.ReasonCode != "" {
+		return []string{refusal.Parts.ReasonCode}
 	}
 	reason, _ := errors.AsType[ft.Reason](err)
 	return reason.Codes()

@@ -37,3 +37,10 @@ func TestARefusalAfterAChangeIsAFailure(t *testing.T) {
 		}
 	}
 }
+
+func TestARefusalOfTheLeaderKeepsItsReasonCodes(t *testing.T) {
+	refusal := (&ft.ReasonKind{Code: "paused", Text: "it is paused"}).With().Refusal(ft.RefusedBusy)
+	if got := ReasonCodesOf(refusal); !slices.Equal(got, []string{"paused"}) {
+		t.Errorf("got %q, want the code paused", got)
+	}
+}

@@ -54,4 +54,6 @@ type FailbackStays struct {
 	Guest  string    `json:"guest"`  // its name in libvirt
 	To     ft.HostID `json:"to"`     // its preferred host
 	Reason string    `json:"reason"` // why it cannot return, in a sentence
+	// The codes of the reasons in `reason`. Omitted if it has none.
+	ReasonCodes []string `json:"reason_codes,omitempty"`
 }

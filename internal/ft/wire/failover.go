@@ -104,6 +104,8 @@ type FailoverView struct {
 	PrimaryIsServing bool `json:"alive,omitempty"`
 	// Trouble is why the guest does not start in a failover that is in progress. The leader keeps trying.
 	Trouble string `json:"trouble,omitempty"`
+	// The codes of the reasons in `trouble`. Omitted if it has none.
+	TroubleCodes []string `json:"trouble_codes,omitempty"`
 	// Job is the libvirt job that is running on a mirrored guest, such as `a backup`. A switchover must wait until the job
 	// finishes.
 	Job string `json:"job,omitempty"`

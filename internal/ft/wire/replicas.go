@@ -25,4 +25,6 @@ type ReplicaProgress struct {
 	Held  bool   `json:"held,omitempty"`
 	// WaitsHasCount is true if Waits says how many replicas the guest has.
 	WaitsHasCount bool `json:"waits_has_count,omitempty"`
+	// WaitsCodes has the codes of the reasons in Waits.
+	WaitsCodes []string `json:"waits_codes,omitempty"`
 }

@@ -42,7 +42,7 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 	if r.ForS > 0 {
 		suspension.Until = time.Now().Add(time.Duration(r.ForS) * time.Second).Truncate(time.Second)
 		if err := switchover.CheckNotMoving(b.Voter.Ledger().Run, r.Pair); err != nil {
-			return suspension, &ft.Refusal{Code: ft.RefusedBusy, Detail: reasons.SuspendDuringMove.With(pair.Called(), err).String()}
+			return suspension, reasons.SuspendDuringMove.With(pair.Called(), err).Refusal(ft.RefusedBusy)
 		}
 	}
 	if err := api.StopDryRun(ctx); err != nil {

@@ -72,7 +72,7 @@ func (b API) Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification,
 	}
 	// The generation is the number that identifies a replica.
 	if r.Replica != "" && !r.Stop && verification.Generation != action.Order.Generation {
-		return ft.Verification{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: reasons.OtherReplicaBeingVerified.With(v.Snapshot.Called(r.Pair)).String()}
+		return ft.Verification{}, reasons.OtherReplicaBeingVerified.With(v.Snapshot.Called(r.Pair)).Refusal(ft.RefusedBusy)
 	}
 	if recent.beganAt == nil {
 		recent.beganAt = map[string]time.Time{}

@@ -116,7 +116,7 @@ func (a *advisor) planFailbacks(pairs []string, r wire.FailbackRequest) (plan wi
 		move, err := forecast.addIfDue(record, r)
 		if err != nil {
 			whyStays[pair] = ft.ReasonOf(err)
-			plan.Staying = append(plan.Staying, wire.FailbackStays{Pair: pair, Guest: a.View.Snapshot.Called(pair), To: record.Hosts.Preferred, Reason: err.Error()})
+			plan.Staying = append(plan.Staying, wire.FailbackStays{Pair: pair, Guest: a.View.Snapshot.Called(pair), To: record.Hosts.Preferred, Reason: err.Error(), ReasonCodes: whyStays[pair].Codes()})
 			continue
 		}
 		plan.Moves = append(plan.Moves, move)

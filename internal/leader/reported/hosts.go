@@ -77,7 +77,7 @@ func OrDead(h *ft.HostView, name ft.HostID) *ft.HostView {
 // to, or be switched over to it. Otherwise it returns nil.
 func CheckUpgraded(v *ft.View, p *ft.Pair, to ft.HostID) *ft.Refusal {
 	if p.Waits != "" {
-		return &ft.Refusal{Code: ft.RefusedVersion, Detail: reasons.UpgradeBlocksMoves.With(p.Called(), p.Waits).String()}
+		return reasons.UpgradeBlocksMoves.With(p.Called(), p.Waits).Refusal(ft.RefusedVersion)
 	}
 	if h := v.Host(to); h != nil {
 		return ft.Unable{Unsupported: h.Unsupported}.Refusal(to, p.Mechanism)

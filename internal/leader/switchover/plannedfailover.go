@@ -1,6 +1,7 @@
 package switchover
 
 import (
+	"cmp"
 	"errors"
 
 	"ftagent/internal/ft"
@@ -219,7 +220,7 @@ func (c *Checker) To(pair string, to ft.HostID) (ft.Failover, error) {
 // WhyRefused returns the reason of a refusal, without its hint.
 func WhyRefused(err error) ft.Reason {
 	if fault, ok := errors.AsType[*ft.Fault](err); ok {
-		return ft.ReasonOf(fault)
+		return ft.Reported(cmp.Or(fault.ReasonCodes...), fault.Text)
 	}
 	return ft.ReasonOf(err)
 }

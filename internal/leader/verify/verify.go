@@ -148,7 +148,7 @@ func verifyAction(now time.Time, v *ft.View, r wire.VerifyRequest, busy map[ft.H
 	}
 	for _, h := range []ft.HostID{p.Primary.Host, host} {
 		if other := busy[h]; other != "" && other != pair && !r.Stop {
-			return leader.VerifyAction{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: reasons.HostBusyVerifying.With(h, v.Snapshot.Called(other)).String()}
+			return leader.VerifyAction{}, reasons.HostBusyVerifying.With(h, v.Snapshot.Called(other)).Refusal(ft.RefusedBusy)
 		}
 	}
 	began, protection := now.Truncate(time.Millisecond), v.ProtectedPair(pair).Protection
@@ -195,7 +195,7 @@ func VerifiableReplica(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire
 
 // refuse returns the results of a search for a replica that has found none.
 func refuse(code string, why ft.Reason) (ft.HostID, wire.SecondaryRef, *ft.Refusal) {
-	return "", wire.SecondaryRef{}, &ft.Refusal{Code: code, Detail: why.String()}
+	return "", wire.SecondaryRef{}, why.Refusal(code)
 }
 
 // whyUnknown returns why the protection of a guest is unknown.

@@ -123,7 +123,7 @@ func (w *work) arrange(ctx context.Context, r *operation.Run, guests []*replicas
 			continue
 		default:
 			why, remedy := guest.WhyUnmet()
-			failure = exit.New(exit.Failed, fmt.Sprintf("%s did not get its replicas: %s", name, why), remedy)
+			failure = exit.New(exit.Failed, fmt.Sprintf("%s did not get its replicas: %s", name, why), remedy).WithReasons(guest.UnmetCodes()...)
 		}
 		fatal := w.fail(ctx, r, lines[guest], guest.Ref, failure)
 		guest.HasEnded, err = fatal == nil, cmp.Or(err, fatal)

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/overview"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/operation"
 	"ftagent/internal/operation/notes"
 	"ftagent/internal/planner"
@@ -68,7 +69,7 @@ func (g *Switch) announceSwitchover(ctx context.Context, l Failovers, log operat
 	checkPause := dryRun && !operation.SharesDisks(p)
 	if last := v.Record.LastKnown; checkPause && last.Stopped == ft.StopPaused && last.Host == p.Primary.Host {
 		why := fmt.Sprintf("%s is paused on %s, and a switchover would unpause it", p.Called(), p.Primary.Host)
-		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "resume it there first, with virsh resume"}
+		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "resume it there first, with virsh resume", ReasonCodes: []string{reasons.StoppedOnPurpose.Code}}
 	}
 	if say {
 		meanwhile := ""

@@ -96,7 +96,7 @@ func (f *Begun) hasEnded(ctx context.Context, l Failovers, waited time.Duration)
 // notOverInTime returns the error for a failover that is still in progress at the end of the wait.
 func notOverInTime(name string, v wire.FailoverView) error {
 	if v.Trouble != "" {
-		return exit.New(exit.Unavailable, fmt.Sprintf("%s failed to start on %s: %s", name, v.Record.Failover.To, v.Trouble), "fix the cause on that host; the leader keeps trying")
+		return exit.New(exit.Unavailable, fmt.Sprintf("%s failed to start on %s: %s", name, v.Record.Failover.To, v.Trouble), "fix the cause on that host; the leader keeps trying").WithReasons(v.TroubleCodes...)
 	}
 	return exit.New(exit.Unavailable, fmt.Sprintf("the failover of %s has started, but its result is not known", name), "ftctl events --kind failover")
 }

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/overview"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 	"ftagent/internal/planner"
@@ -31,14 +32,14 @@ func MaySwitch(p overview.PairStatus) error {
 	case len(p.Secondaries) == 0:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no " + phrase.Secondary(p.Mechanism), Hint: text.Command("ftctl protect", p.Called())}
 	case p.Protection != nil && p.Protection.Unready != "": // The guest could not serve its clients on the host of its secondary.
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: %s", p.Called(), p.Protection.Unready), Hint: "fix that first; see ftctl status"}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: %s", p.Called(), p.Protection.Unready), Hint: "fix that first; see ftctl status", ReasonCodes: p.Protection.UnreadyCodes}
 	}
 	return nil
 }
 
 func hostIsDead(p overview.PairStatus, host ft.HostID) error {
 	why := fmt.Sprintf("%s cannot be switched, because its host, %s, is dead", p.Called(), host)
-	return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: text.Command("ftctl failover", p.Called())}
+	return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: text.Command("ftctl failover", p.Called()), ReasonCodes: []string{reasons.HostDead.Code}}
 }
 
 // checkHostsAlive returns an error if a guest's host or its destination is dead. The leader's own refusal would look temporary, and the
@@ -48,7 +49,7 @@ func checkHostsAlive(s overview.Status, p overview.PairStatus, from, to ft.HostI
 	case isLost(s, from):
 		return hostIsDead(p, from)
 	case isLost(s, to):
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be moved, because %s is dead", p.Called(), to), Hint: fmt.Sprintf("bring %s back online", to)}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be moved, because %s is dead", p.Called(), to), Hint: fmt.Sprintf("bring %s back online", to), ReasonCodes: []string{reasons.HostClosed.Code}}
 	}
 	return nil
 }

@@ -122,7 +122,7 @@ func staysDown(g overview.GuestStatus) error {
 		}
 		hint = strings.TrimPrefix(g.Detail+"; "+wire.LosslessFirst(g.LosslessAdvice, g.Help.Line+effect), "; ")
 	}
-	return exit.New(exit.Failed, fmt.Sprintf("%s is not running, because %s", g.Name, g.Reason), hint)
+	return exit.New(exit.Failed, fmt.Sprintf("%s is not running, because %s", g.Name, g.Reason), hint).WithReasons(g.ReasonCodes...)
 }
 
 // mayWaitForReplicas reports whether a guest that has just been started may still be paused, because its host has neither attached

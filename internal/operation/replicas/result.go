@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/reasons"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -63,9 +64,9 @@ func (w *Watch) reportOne(ctx context.Context, g *Guest) error {
 	case p.State == ft.RequestUnplaced && g.placedOn == "":
 		return NoPlace(message, remedy)
 	case p.Open() && w.lastAttempt == nil:
-		return exit.New(exit.Unavailable, message, remedy)
+		return exit.New(exit.Unavailable, message, remedy).WithReasons(g.UnmetCodes()...)
 	}
-	return exit.New(exit.Failed, message, remedy)
+	return exit.New(exit.Failed, message, remedy).WithReasons(g.UnmetCodes()...)
 }
 
 // reportReplicaCount reports how many replicas the guest of ArrangeOne has.
@@ -73,7 +74,7 @@ func (w *Watch) reportReplicaCount(g *Guest) error {
 	s, pair := w.run.Status, g.Spec.Pair
 	if !g.IsMet() {
 		why, remedy := g.WhyUnmet()
-		return exit.New(exit.Failed, s.Called(pair)+": "+why, remedy)
+		return exit.New(exit.Failed, s.Called(pair)+": "+why, remedy).WithReasons(g.UnmetCodes()...)
 	}
 	var result any = wire.ProtectSpec{Pair: pair, Host: g.Progress.Host}
 	if w.lastAttempt != nil {
@@ -134,6 +135,20 @@ func (g *watched) WhyUnmet() (why, remedy string) {
 		return withCount(set, why, p.WaitsHasCount), "the leader keeps trying; see ftctl status; ftctl cancel withdraws the request"
 	}
 	return withCount(set, p.Why, p.FoundNoHost()), cmp.Or(p.Remedy, "fix the cause, then run ftctl protect again")
+}
+
+// UnmetCodes returns the codes of the reason that WhyUnmet gives. The cluster state has only the text of a failed attempt's reason.
+func (g *watched) UnmetCodes() []string {
+	switch p, all := g.Progress, g.set.All; {
+	case isAlive(p) && p.Waits != "":
+		return p.WaitsCodes
+	case len(all) == 0:
+	case p.FoundNoHost():
+		return []string{reasons.NoHostForNextReplica.Code}
+	case p.Why == "":
+		return all[len(all)-1].ReasonCodes
+	}
+	return nil
 }
 
 // withCount prefixes a reason with the number of the guest's replicas, unless the reason has it already.

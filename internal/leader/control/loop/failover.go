@@ -78,6 +78,7 @@ func (c *Core) JudgeIn(view ft.View, pair string, to ft.HostID) (judgement Judge
 		SideEffects:       verdict.Changes.String(),
 		PrimaryIsServing:  verdict.Alive,
 		Trouble:           state.Trouble(record).String(),
+		TroubleCodes:      state.Trouble(record).Codes(),
 	}
 	if protected := v.ProtectedPair(pair); protected != nil || deleted {
 		judgement.Status.Protection = &cmp.Or(protected, &ft.PairView{}).Protection
