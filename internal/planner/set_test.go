@@ -150,6 +150,9 @@ func TestDrillWarnsOfVoters(t *testing.T) {
 		is.Failover = &overview.FailoverTerms{}
 		for _, v := range voters {
 			is.Failover.Voters = append(is.Failover.Voters, ft.HostID(v))
+			if v >= 'x' { // These voters are alive, and outside the racks of the guest.
+				is.Hosts = append(is.Hosts, overview.HostStatus{Host: ft.Host{Name: ft.HostID(v), State: ft.StateAlive}})
+			}
 		}
 		v, err := DrillAll(s, ft.LevelUnset, DrillOptions{Status: &is})
 		if err != nil || !strings.Contains(v.VoterRisk, want) || want == "" && v.VoterRisk != "" {
