@@ -68,7 +68,7 @@ func TestReferencesToAForgottenHost(t *testing.T) {
 		c.onA("forget host-d --yes", 0, "")
 		c.awaitLine(time.Minute, "web", "prefers its host", func(g *overview.GuestStatus) bool { return g.PreferredHost == "host-f" })
 		c.awaitLine(time.Minute, "web", "has advice", func(g *overview.GuestStatus) bool {
-			return strings.Contains(g.Detail, "host-d matches no host any more; run ftctl protect web --allowed-hosts")
+			return strings.Contains(g.Detail, "host-d matches no host any more; choose others with ftctl protect web --allowed-hosts HOSTS")
 		})
 		c.awaitSaid(time.Minute, "status", "the allowed hosts of the rule x* leave no place")
 		c.applies(c.onA("export", 0, "[host-d, host-f]"), "--dry-run --exit-code", 0, "the cluster matches")
