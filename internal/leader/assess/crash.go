@@ -8,9 +8,10 @@ import (
 )
 
 const (
-	// RestartsBeforeFailover is the number of restarts on the same host after which the guest is failed over instead. RestartsMax is the
-	// number after which the leader gives up on a guest that has no replica to fail over to.
-	RestartsBeforeFailover, RestartsMax = 2, 4
+	// RestartsBeforeFailover is the number of restarts on the same host after which the guest is failed over instead.
+	RestartsBeforeFailover = 2
+	// RestartsMax is the number of restarts after which the leader gives up on a guest that has no replica to fail over to.
+	RestartsMax = 4
 	// RemedyTimeout is how long a restart may take to appear in a report, or a failover to begin, before the remedy counts as
 	// failed.
 	RemedyTimeout = 10 * time.Second

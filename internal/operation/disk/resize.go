@@ -55,7 +55,8 @@ func (g *Resize) Action() string { return operation.ActionResize }
 
 // Plan is the goal's operation.Planner.
 func (g *Resize) Plan(ctx context.Context, l Leader, s *operation.State) (e operation.Effect, _ error) {
-	if s.Result(g.Guests[0]) != nil || s.Failure != nil {
+	hasEnded := s.Result(g.Guests[0]) != nil || s.Failure != nil
+	if hasEnded {
 		return e, nil
 	}
 	step := operation.Step{Name: "the resize of " + g.Disk(), Kind: operation.Final, Guests: g.Guests}

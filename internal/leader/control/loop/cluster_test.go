@@ -107,7 +107,7 @@ func (c *testCluster) status(v ft.View, committed ledger.Ledger) overview.Status
 	s.CountOthers(&v)
 	status.Publish(&s, c.now, state, &v)
 	starts.Publish(&s, c.now, state, &v)
-	restores.PublishRestores(&s, c.Core.Restores(&v))
+	restores.PublishRestores(&s, c.Restores(&v))
 	restores.PublishInterruptedRestores(&s, &committed)
 	archives.PublishArchive(&s, &v, c.now, ft.Archive{Name: "vault", Heard: c.now, EveryS: 60, Opened: ft.OpenedGuests{Patterns: ft.GuestPatterns{"vm-*[02468]"}}})
 	return s

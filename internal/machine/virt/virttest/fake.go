@@ -98,7 +98,7 @@ func (d *FakeDaemon) Dial(context.Context) (net.Conn, error) {
 }
 
 func (d *FakeDaemon) serve(c net.Conn) {
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	var callbacks uint32
 	subscribed := false
 	storageDaemon := -1

@@ -58,7 +58,7 @@ func (d *FakeDaemon) DialUnix(context.Context) (net.Conn, error) {
 	for i := 0; i < len(ends) && err == nil; i++ {
 		file := os.NewFile(uintptr(fds[i]), "end")
 		ends[i], err = net.FileConn(file)
-		file.Close()
+		_ = file.Close() // The connection has its own descriptor.
 	}
 	if err == nil {
 		go d.serve(&fileTaker{Conn: ends[1]})
