@@ -16,6 +16,8 @@ type guest struct {
 	uuid, name string
 	first      ft.HostID // the host on which the guest was created
 	deleted    bool
+	// formerNames are the names that the guest has lost in a failover. Its stale copies may still have them.
+	formerNames []string
 	// mayReturn is true if the guest was deleted during a failover, or if the status has not shown the deletion. If a failover
 	// starts the guest, it counts as existing again.
 	mayReturn bool

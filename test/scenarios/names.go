@@ -59,10 +59,10 @@ func (p *player) named(role string) string {
 	return string(p.host(role))
 }
 
-// guest returns the newest guest with this key, name or UUID, or nil.
+// guest returns the newest guest with this key, name, former name or UUID, or nil.
 func (p *player) guest(word string) *guest {
 	for _, g := range slices.Backward(p.guests) {
-		if word == g.key || word == g.name || word == g.uuid {
+		if word == g.key || word == g.name || word == g.uuid || slices.Contains(g.formerNames, word) {
 			return g
 		}
 	}

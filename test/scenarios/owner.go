@@ -119,6 +119,7 @@ func (p *player) forgetLostRename(g *guest) {
 	}
 	hasNewName := func(c overview.StaleCopy) bool { return c.UUID == g.uuid && c.Name == g.name }
 	if status.FailedOver.Outdated || !slices.ContainsFunc(s.StaleCopies, hasNewName) {
+		g.formerNames = append(g.formerNames, g.name)
 		g.name = status.Name
 	}
 }
