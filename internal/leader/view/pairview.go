@@ -59,11 +59,11 @@ func buildPairs(in Inputs, index *reported.Index) (pairs []ft.Pair, pairViews []
 			}
 		}
 		if p.Conflict != "" {
-			code := ft.AlarmRoles
+			code, called := ft.AlarmRoles, name // If the roles conflict, it is not known which domain is the guest.
 			if p.SplitBrain {
-				code = ft.AlarmSplitBrain
+				code, called = ft.AlarmSplitBrain, p.Called()
 			}
-			alarms = append(alarms, ft.Alarm{Code: code, Pair: name, Text: reasons.InConflict.With(p.Called(), p.Conflict).String()})
+			alarms = append(alarms, ft.Alarm{Code: code, Pair: name, Text: reasons.InConflict.With(called, p.Conflict).String()})
 		}
 		pairs = append(pairs, p)
 	}
