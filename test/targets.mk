@@ -45,8 +45,9 @@ TIERED = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $1 |
 # The tests allocate much and keep little, so they collect garbage less often.
 quick quick-as-user unit unit-agent unit-scenarios unit-virtual unit-long race-concurrent race-real race-virtual: export GOGC := 400
 
+# Some packages wait in real time, so two of them run for each CPU.
 quick:
-	@$(go-test) ./...
+	@$(go-test) -p $$((2 * $$(getconf _NPROCESSORS_ONLN))) ./...
 
 # The tests must also pass without root, and must not read the files of an installed ftagent.
 quick-as-user:

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/gossip"
 	"ftagent/internal/sim/memnet"
@@ -42,6 +43,7 @@ func TestNewLeaderIsAnnounced(t *testing.T) {
 
 // Something changes on every host at the same moment, and all know it at once.
 func TestChangesAreAnnounced(t *testing.T) {
+	tier.Check(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		var all []*node

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/apitest"
 	"ftagent/internal/ft"
@@ -46,6 +47,7 @@ var parameter = regexp.MustCompile(`\{[a-z]+(\.\.\.)?\}`)
 // Every route requires a role, or is for hosts. A caller with a lower role is refused, by name, and that is in the
 // audit log. A new route must be in the table, or the server does not start.
 func TestEveryRouteWantsARole(t *testing.T) {
+	tier.Check(t)
 	ca := newCA(t)
 	a := start(t, ca, "host-a")
 	roles := []wire.Access{wire.AccessViewer, wire.AccessOperator, wire.AccessAdmin}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
@@ -23,6 +24,7 @@ var seed = flag.Uint64("seed", 0, "the `seed` of the broken requests; 0 takes a 
 
 // A thousand connections, most of which never send anything, do not keep a host or an operator out.
 func TestAThousandConnections(t *testing.T) {
+	tier.Check(t)
 	ca := newCA(t)
 	a := start(t, ca, "host-a")
 	b := peers(t, "host-b", issue(t, ca, "host-b").client, a).To("host-a")

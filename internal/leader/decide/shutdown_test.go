@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/overview"
@@ -59,6 +60,7 @@ func (w *world) shutDown(s shutdown, what string) time.Duration {
 }
 
 func TestFailoverAfterAShutdown(t *testing.T) {
+	tier.Check(t)
 	const m = time.Minute
 	at := func(when time.Duration, do func(*world)) func(*world, time.Duration) {
 		return func(w *world, passed time.Duration) {
