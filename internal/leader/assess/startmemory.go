@@ -200,7 +200,8 @@ func newStartMemory(v *ft.View, records []ft.FailoverRecord) *StartMemory {
 func StartOrders(records []ft.FailoverRecord) ft.StartOrders {
 	all := ft.StartOrders{}
 	for _, record := range records {
-		if ended := record.Unprotected || record.LastKnown.EndedGeneration > 0 && !record.LastKnown.Protected(); !record.Start.IsZero() && !ended {
+		hasEnded := record.Unprotected || record.LastKnown.EndedGeneration > 0 && !record.LastKnown.Protected()
+		if !hasEnded && !record.Start.IsZero() {
 			all[record.Pair] = record.Start
 		}
 	}
